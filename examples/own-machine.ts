@@ -12,7 +12,7 @@ import {
   runPlan,
   type StateMachine,
 } from "cairnlog/sim";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** The number of bytes ever written. Every node must have the same count. */
 class Total implements StateMachine {
@@ -52,5 +52,5 @@ const property = fc.property(plans(fc), (plan) => {
   const { violation } = runPlan(plan, [], ownMachine());
   if (violation !== null) throw new Error(`${violation.property}: ${violation.facts.join("; ")}`);
 });
-fc.assert(property, { numRuns });
+await fc.assert(property, { numRuns });
 console.log(`the sums were equal in ${numRuns} plans`);

@@ -1,7 +1,7 @@
 // The number of random cases that tests try. `CAIRN_EFFORT=10` multiplies it by ten, as
 // `npm run test:deep` does.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const effort = Number(process.env["CAIRN_EFFORT"] ?? 1);
 
@@ -20,7 +20,7 @@ fc.configureGlobal({ numRuns: cases(100), ...seeding });
 
 /** Gives the same seed to a program that runs in another process, if it imports fast-check. */
 export function withSeed(source: string): string {
-  const line = 'import fc from "fast-check";';
+  const line = 'import * as fc from "fast-check";';
   return source.replace(line, `${line} fc.configureGlobal(${JSON.stringify(seeding)});`);
 }
 

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { type SimulatedCluster, simulateApp } from "cairnlog/sim";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Account, TOPIC } from "./account.ts";
 
 interface Model {
@@ -46,16 +46,14 @@ const COMMANDS = [
   ...[readBalance, restartLeader, partitionAll].map((each) => fc.constant(each)),
 ];
 
-export function balanceIsRight({
-  hasBug = false,
-} = {}): fc.IAsyncProperty<[string, Iterable<Command>]> {
+export function balanceIsRight({ hasBug = false } = {}): fc.Property<[string, Iterable<Command>]> {
   const seeds = fc.noShrink(fc.nat()).map(String);
   const drawn: fc.Arbitrary<Iterable<Command>> = fc.commands(COMMANDS, {
     maxCommands: 12,
     size: "max",
   });
   // The commands are drawn outside the run. The model is made inside, because a run may be repeated.
-  return fc.asyncProperty(seeds, drawn, async (seed, commands) => {
+  return fc.property(seeds, drawn, async (seed, commands) => {
     await simulateApp(
       { seed, faults: [] },
       async ({ connect, cluster }) => {

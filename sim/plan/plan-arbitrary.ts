@@ -19,10 +19,7 @@ export type Arbitrary<T> = import("fast-check").Arbitrary<T>;
 // biome-ignore-end lint/suspicious/noTsIgnore: the published types compile without fast-check.
 
 /** The parts of fast-check that this needs. Pass the module itself. */
-export type ArbitraryParts = Pick<
-  FastCheckModule,
-  "Arbitrary" | "Value" | "Stream" | "toStringMethod"
->;
+export type ArbitraryParts = Pick<FastCheckModule, "Arbitrary" | "Value" | "toStringMethod">;
 
 const SEEDS = 2 ** 31;
 
@@ -69,9 +66,12 @@ export function plans(
      * proposed the plan. If fast-check shrinks the plan, it failed; if it takes the next proposal
      * instead, it passed.
      */
-    override shrink(plan: Plan, context: unknown): FastCheck.Stream<FastCheck.Value<Plan>> {
+    override shrink(plan: Plan, context: unknown): IteratorObject<FastCheck.Value<Plan>> {
       const steps = (context as ShrinkSteps | undefined) ?? shrinkSteps(plan);
-      return new fc.Stream(valuesOf(steps, context === undefined));
+      const values = valuesOf(steps, context === undefined);
+      // fast-check 4 wants its own class of iterators, which version 5 no longer has.
+      const { Stream } = fc as { Stream?: new (source: typeof values) => typeof values };
+      return Stream === undefined ? values : new Stream(values);
     }
   }
 
@@ -85,7 +85,7 @@ export function plans(
     return new fc.Value<Plan>(named, context);
   }
 
-  function* valuesOf(steps: ShrinkSteps, isNew: boolean): IterableIterator<FastCheck.Value<Plan>> {
+  function* valuesOf(steps: ShrinkSteps, isNew: boolean): Generator<FastCheck.Value<Plan>> {
     // The first `next` of a generator ignores its argument.
     let step = isNew ? steps.next() : steps.next(Number.POSITIVE_INFINITY);
     for (; step.done !== true; step = steps.next(null)) yield shownAs(step.value, steps);

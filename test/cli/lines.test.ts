@@ -1,6 +1,6 @@
 // A text that becomes records and then a text again has the same bytes.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { around, headersOf, type Line, LineSplitter } from "../../src/cli/records/lines.ts";
@@ -22,11 +22,11 @@ function join(lines: readonly Line[]): Buffer {
   );
 }
 
-test("the splitter returns the original bytes, however they were cut into chunks", () => {
+test("the splitter returns the original bytes, however they were cut into chunks", async () => {
   // No 0xff, with which text in UTF-16 begins.
   const byte = fc.oneof(fc.constantFrom(0x0a, 0x0d), fc.integer({ min: 0, max: 254 }));
   const chunk = fc.array(byte, { maxLength: 20 }).map((bytes) => Uint8Array.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(chunk), (chunks) => {
       expect(join(split(chunks))).toEqual(Buffer.concat(chunks));
     }),

@@ -1,6 +1,6 @@
 // Records as `cairn produce` reads them and `cairn consume` writes them.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { LineSplitter } from "../../src/cli/records/lines.ts";
@@ -19,14 +19,14 @@ function written(flags: FormatFlags, records: unknown[]) {
   return Buffer.concat(pieces).toString();
 }
 
-test("JSON carries any key, value and headers there and back", () => {
+test("JSON carries any key, value and headers there and back", async () => {
   const bytes = fc.oneof(fc.uint8Array(), fc.string()).map((each) => Buffer.from(each));
   const headers = fc.array(fc.record({ name: fc.string(), value: bytes }));
   const records = fc.record(
     { key: bytes, value: bytes, headers },
     { requiredKeys: ["value", "headers"] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(records, (record) => {
       expect(parsed({ fromJson: true }, written({ json: true }, [record]))).toEqual([
         { ...record, createdMs: 9 },

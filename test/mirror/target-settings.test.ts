@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { TopicSettings } from "../../src/core/entries/topics.ts";
 import { chooseSaferSettings } from "../../src/mirror/target-settings.ts";
@@ -22,8 +22,8 @@ function patience(given: Partial<TopicSettings>): number[] {
   ].map((each) => Number(each ?? Infinity));
 }
 
-test("the target deletes exactly what both its own settings and the source's delete", () => {
-  fc.assert(
+test("the target deletes exactly what both its own settings and the source's delete", async () => {
+  await fc.assert(
     fc.property(settings, settings, (target, source) => {
       const merged = { ...source, ...chooseSaferSettings(target, source) };
       const longer = patience(target).map((each, nth) =>
@@ -34,8 +34,8 @@ test("the target deletes exactly what both its own settings and the source's del
   );
 });
 
-test("nothing is replaced if both have the same settings", () => {
-  fc.assert(
+test("nothing is replaced if both have the same settings", async () => {
+  await fc.assert(
     fc.property(settings, (both) => void expect(chooseSaferSettings(both, both)).toEqual({})),
   );
 });

@@ -61,7 +61,7 @@ export function appPlans(
       return plans.canShrinkWithoutContext(value);
     }
 
-    override shrink(plan: AppPlan, context: unknown): FastCheck.Stream<FastCheck.Value<AppPlan>> {
+    override shrink(plan: AppPlan, context: unknown): IteratorObject<FastCheck.Value<AppPlan>> {
       return plans.shrink(plan, context);
     }
   }

@@ -1,7 +1,7 @@
 // Patterns in rules, the index of rules compared with Casbin, and the cache of decisions.
 
 import { newEnforcer, newModelFromString, StringAdapter } from "casbin";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   DEFAULT_MODEL,
@@ -80,7 +80,7 @@ test.each([
     { maxLength: 2 },
   );
   await fc.assert(
-    fc.asyncProperty(rules, roles, fc.array(request, { minLength: 20 }), async (p, g, requests) => {
+    fc.property(rules, roles, fc.array(request, { minLength: 20 }), async (p, g, requests) => {
       const policy = [...p, ...g].join("\n");
       const ours = await open(model, policy);
       const casbin = await newEnforcer(newModelFromString(model), new StringAdapter(policy));

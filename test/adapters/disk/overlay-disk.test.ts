@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
 import { FileDisk } from "../../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../../src/adapters/disk/index-maps.ts";
@@ -79,7 +79,7 @@ const UNDER = { a: new Uint8Array([1, 2, 3, 4, 5, 6, 7, 8]), b: new Uint8Array(2
 
 describe("an overlay of a directory", () => {
   test("answers as the directory would, and leaves that unchanged", async () => {
-    const property = fc.asyncProperty(fc.array(order, { maxLength: 25 }), async (orders) => {
+    const property = fc.property(fc.array(order, { maxLength: 25 }), async (orders) => {
       const under = directoryWith(UNDER);
       const overlay = new OverlayDisk(under);
       const real = new FileDisk({

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readFileSync, readSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
 
 import { DirectReads } from "../../../src/adapters/disk/direct-io.ts";
@@ -55,7 +55,7 @@ test("the thread and the pool leave out the gaps, however the ranges lie", async
     fc.constantFrom(0, 7, 300, 150_000),
   );
   let answered = 0;
-  const property = fc.asyncProperty(fc.array(step), async (steps) => {
+  const property = fc.property(fc.array(step), async (steps) => {
     let end = 1000;
     const ranges = steps.map(([gap, length]) => {
       end += gap + length;

@@ -4,7 +4,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
 
 import {
@@ -46,10 +46,10 @@ describe.each(vectors)("the golden message $id", ({ id, key, nonce, aad, plain, 
   });
 });
 
-test("a changed message, context or key prevents decryption", () => {
+test("a changed message, context or key prevents decryption", async () => {
   const keyring = new GossipKeyring([generateGossipKey()]);
   const other = new GossipKeyring([generateGossipKey()]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(), fc.nat(254), (plain, spot, by) => {
       const sealed = keyring.seal(plain, NOTHING);
       expect(hexOf(keyring.open(sealed, NOTHING))).toBe(hexOf(plain));
@@ -64,9 +64,9 @@ test("a changed message, context or key prevents decryption", () => {
   );
 });
 
-test("no bytes make a keyring throw", () => {
+test("no bytes make a keyring throw", async () => {
   const keyring = new GossipKeyring([generateGossipKey()]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
       expect(keyring.open(bytes, NOTHING)).toBeNull();
     }),

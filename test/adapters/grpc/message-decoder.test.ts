@@ -1,6 +1,6 @@
 // The messages of a gRPC stream are the same however its bytes arrive.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { frameAll } from "../../../src/adapters/grpc/framed-messages.ts";
 import { MessageDecoder } from "../../../src/adapters/grpc/message-decoder.ts";
@@ -9,10 +9,10 @@ import { cases } from "../../effort.ts";
 
 const prng = new Prng("message decoder");
 
-test("messages are the same however the stream is cut, and whenever they are read", () => {
+test("messages are the same however the stream is cut, and whenever they are read", async () => {
   const sizes = fc.array(fc.oneof(fc.nat(3), fc.nat(300)), { maxLength: 10 });
   const cuts = fc.array(fc.tuple(fc.nat(), fc.boolean()), { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, cuts, (lengths, places) => {
       const sent = lengths.map((length) => Buffer.from(prng.bytes(length)));
       const stream = frameAll(sent);

@@ -1,6 +1,6 @@
 // The cutting of a byte stream into frames, however the bytes arrive.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { LinkDecoder } from "../../../src/adapters/peers/link-decoder.ts";
@@ -47,10 +47,10 @@ describe("the link decoder", () => {
     expectEqual(received, sent);
   });
 
-  test("frames are the same however the stream is cut", () => {
+  test("frames are the same however the stream is cut", async () => {
     const sizes = fc.array(fc.nat({ max: 9000 }), { maxLength: 12 });
     const cuts = fc.array(fc.nat(), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, cuts, (frameSizes, cutSeeds) => {
         const sent = frameSizes.map((size) => prng.bytes(size));
         const stream = streamOf(sent);
@@ -66,10 +66,10 @@ describe("the link decoder", () => {
     );
   });
 
-  test("frames are the same if the socket reads into the decoder's space", () => {
+  test("frames are the same if the socket reads into the decoder's space", async () => {
     const sizes = fc.array(fc.oneof(fc.nat(9), fc.nat(70_000)), { maxLength: 6 });
     const reads = fc.array(fc.integer({ min: 1, max: 40_000 }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, reads, (frameSizes, counts) => {
         const sent = frameSizes.map((size) => prng.bytes(size));
         const stream = streamOf(sent);

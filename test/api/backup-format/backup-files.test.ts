@@ -1,7 +1,7 @@
 // The files of a backup read back as they were written, and every changed, lost or moved byte is
 // found.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { BackupDamage, BackupReader, BackupWriter } from "../../../src/api/backup-format/files.ts";
 import type { BackupFile } from "../../../src/api/proto/generated/messages.ts";
@@ -78,8 +78,8 @@ function readBack(files: readonly { name: string; bytes: Uint8Array }[]) {
 const starts = fc.constantFrom(null, BASE);
 const lengths = fc.array(fc.integer({ min: 1, max: 700 }), { minLength: 1, maxLength: 12 });
 
-test("a backup reads back as it was written, in files of their lengths and checksums", () => {
-  fc.assert(
+test("a backup reads back as it was written, in files of their lengths and checksums", async () => {
+  await fc.assert(
     fc.property(starts, lengths, fc.integer({ min: 1, max: 4 }), (at, bodies, perPart) => {
       const { files, entries, last } = filesOf(at, bodies, perPart);
       for (const { length, crc, bytes } of files) {

@@ -3,7 +3,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
 
 import { GossipWorld, USUAL_NETWORK } from "../../../sim/cluster/gossip-world.ts";
@@ -33,10 +33,10 @@ describe("a memory as bytes", () => {
     expect(decodeRemembered(Buffer.from(text))).toEqual(remembered);
   });
 
-  test("is invalid with any byte changed or missing", () => {
+  test("is invalid with any byte changed or missing", async () => {
     const whole = encodeRemembered(remembered);
     const spot = fc.nat({ max: whole.length - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(spot, fc.integer({ min: 1, max: 255 }), (place, by) => {
         const spoilt = Uint8Array.from(whole);
         spoilt[place] = (spoilt[place] ?? 0) ^ by;

@@ -1,7 +1,7 @@
 // Every codec against protobufjs, which reads the same .proto files, and on encodings that are
 // legal but unusual.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 import { Malformed } from "../../../src/api/proto/fields.ts";
@@ -78,9 +78,9 @@ describe("unusual encodings are read like usual ones", () => {
     }
   });
 
-  test("the body of a batch", () => {
+  test("the body of a batch", async () => {
     const type = messageType("cairn.v1.RecordBatch");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(newRecords, { minLength: 1 }), fc.string(), (records, seed) => {
         const bytes = encodeBatch(records);
         const odd = oddly(type, bytes, new Prng(seed));
@@ -90,6 +90,9 @@ describe("unusual encodings are read like usual ones", () => {
   });
 });
 
-test.each(Object.entries(DECODERS))("no bytes make the decoder of %s throw", (_name, decode) => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void decode(bytes)));
-});
+test.each(Object.entries(DECODERS))(
+  "no bytes make the decoder of %s throw",
+  async (_name, decode) => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void decode(bytes)));
+  },
+);

@@ -1,6 +1,6 @@
 // Records that are rearranged in their request give the same body as decoded and encoded ones.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { decodeAppendInPlace, roomFor } from "../../../src/api/proto/append-in-place.ts";
 import {
@@ -88,8 +88,8 @@ const recordsWith = (name: fc.Arbitrary<string>) =>
     { minLength: 1, maxLength: 8 },
   );
 
-test("usual records are rearranged, and give the same body", () => {
-  fc.assert(
+test("usual records are rearranged, and give the same body", async () => {
+  await fc.assert(
     fc.property(
       recordsWith(fc.constantFrom("", "a", "trace")),
       fc.boolean(),
@@ -102,7 +102,7 @@ test("usual records are rearranged, and give the same body", () => {
   );
 });
 
-test("a request with changed, added or missing bytes is read as by the other decoder", () => {
+test("a request with changed, added or missing bytes is read as by the other decoder", async () => {
   const byte = fc.oneof(fc.constantFrom(0, 0x0a, 0x12, 0x1a, 0x80), fc.nat(255));
   const change = fc.tuple(
     fc.oneof(fc.nat(24), fc.nat()),
@@ -110,7 +110,7 @@ test("a request with changed, added or missing bytes is read as by the other dec
     fc.array(byte, { maxLength: 2 }),
   );
   const records = recordsWith(fc.constantFrom("a", "größe"));
-  fc.assert(
+  await fc.assert(
     fc.property(records, fc.array(change, { maxLength: 2 }), (some, changes) => {
       const request = [...requestOf(some)];
       for (const [at, removed, added] of changes)

@@ -1,7 +1,7 @@
 // What the tests of the codecs share: arbitrary contents, and messages as protobufjs reads and
 // writes them.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { NewRecord } from "../../../src/core/entries/record-batch.ts";
 import { messageType } from "./reference-proto.ts";
 

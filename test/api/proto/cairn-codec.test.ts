@@ -1,6 +1,6 @@
 // The codecs whose messages have another shape than in the .proto files, against protobufjs.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   decodeReadRequest,
@@ -53,8 +53,8 @@ const CONSISTENCY_OF = {
 } as const;
 
 describe("cairn.v1 reads in batches", () => {
-  test("a request reads the same on both sides, a place of 0 included", () => {
-    fc.assert(
+  test("a request reads the same on both sides, a place of 0 included", async () => {
+    await fc.assert(
       fc.property(readRequests, (request) => {
         const message = messageType("cairn.v1.ReadRequest");
         const read = message.toObject(message.decode(encodeReadRequest(request)), {
@@ -79,8 +79,8 @@ describe("cairn.v1 reads in batches", () => {
     );
   });
 
-  test("an answer's batches are read by a stock library as the records that were appended", () => {
-    fc.assert(
+  test("an answer's batches are read by a stock library as the records that were appended", async () => {
+    await fc.assert(
       fc.property(batchesRead, offsets, offsets, (appended, startOffset, endOffset) => {
         const batches = appended.map(({ offset, timestampMs, records }) => {
           return {
@@ -139,9 +139,9 @@ describe("cairn.v1 cursors", () => {
       defaults: true,
     });
 
-  test("commits and deletions read the same on both sides, with and without a condition", () => {
+  test("commits and deletions read the same on both sides, with and without a condition", async () => {
     const conditions = fc.oneof(offsets, fc.constantFrom(null, undefined));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, offsets, offsets, conditions, (name, offset, ttlMs, expected) => {
         const commit = { name, offset, ttlMs, expected };
         const condition = typeof expected === "number" ? { expectedOffset: expected } : {};
@@ -166,9 +166,9 @@ describe("cairn.v1 cursors", () => {
     expect(read).toBeInstanceOf(Malformed);
   });
 
-  test("requests for cursors and fences read the same on both sides", () => {
+  test("requests for cursors and fences read the same on both sides", async () => {
     const freshness = fc.constantFrom("local" as const, "leader" as const, "linearizable" as const);
-    fc.assert(
+    await fc.assert(
       fc.property(texts, freshness, fc.option(texts), (name, consistency, expected) => {
         const request = { name, consistency };
         const wanted = { consistency: CONSISTENCY_OF[consistency] };
@@ -212,7 +212,7 @@ describe("cairn.v1.Admin", () => {
     expect(RPC.RoundTrip.request.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
   });
 
-  test("a change of membership reads the same on both sides", () => {
+  test("a change of membership reads the same on both sides", async () => {
     const changes = fc.oneof(
       fc.record({
         kind: fc.constant("add" as const),
@@ -242,7 +242,7 @@ describe("cairn.v1.Admin", () => {
       return { [kind]: "name" in rest && Object.keys(rest).length === 1 ? rest.name : rest };
     };
     const type = messageType("cairn.v1.ChangeMembershipRequest");
-    fc.assert(
+    await fc.assert(
       fc.property(changes, (change) => {
         const read = type.toObject(type.decode(RPC.ChangeMembership.request.encode(change)), {
           defaults: true,
@@ -284,8 +284,8 @@ const backupMessages: fc.Arbitrary<BackupResponse> = fc.oneof(
   offsets.map((files) => ({ kind: "end" as const, end: { files } })),
 );
 
-test("a part of a backup reads the same on both sides", () => {
-  fc.assert(
+test("a part of a backup reads the same on both sides", async () => {
+  await fc.assert(
     fc.property(backupMessages, (message) => {
       const theirs = theirReading("cairn.v1.BackupResponse", RPC.Backup.response.encode(message));
       expect(Object.keys(theirs)).toEqual([message.kind]);

@@ -1,7 +1,7 @@
 // The hand-written codecs of records against protobufjs, the details of failed calls, and the
 // errors of decoding.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   decodeAppendRequest,
@@ -33,8 +33,8 @@ import {
 } from "./both-sides.ts";
 
 describe("log.v1", () => {
-  test("a produce request reads the same on both sides, whatever else the client set", () => {
-    fc.assert(
+  test("a produce request reads the same on both sides, whatever else the client set", async () => {
+    await fc.assert(
       fc.property(blobs, offsets, offsets, fc.nat(), (value, offset, term, type) => {
         const theirs = theirBytes("log.v1.ProduceRequest", {
           record: { value, offset, term, type },
@@ -44,8 +44,8 @@ describe("log.v1", () => {
     );
   });
 
-  test("offsets up to 2^53-1 read the same in all messages that hold one", () => {
-    fc.assert(
+  test("offsets up to 2^53-1 read the same in all messages that hold one", async () => {
+    await fc.assert(
       fc.property(offsets, (offset) => {
         const response = encodeProduceResponse(offset);
         expect(theirReading("log.v1.ProduceResponse", response)["offset"] ?? 0).toBe(offset);
@@ -54,8 +54,8 @@ describe("log.v1", () => {
     );
   });
 
-  test("a consumed record travels in field 2 and shows neither term nor type", () => {
-    fc.assert(
+  test("a consumed record travels in field 2 and shows neither term nor type", async () => {
+    await fc.assert(
       fc.property(blobs, offsets, (value, offset) => {
         const bytes = encodeConsumeResponse({ value, offset });
         expect(bytes[0]).toBe((2 << 3) | 2);
@@ -70,8 +70,8 @@ describe("log.v1", () => {
     );
   });
 
-  test("a consumed record carries the key and the headers that it was appended with", () => {
-    fc.assert(
+  test("a consumed record carries the key and the headers that it was appended with", async () => {
+    await fc.assert(
       fc.property(newRecords, offsets, (record, offset) => {
         const bytes = encodeConsumeResponse({ ...record, offset });
         const theirs = theirReading("log.v1.ConsumeResponse", bytes)["record"] as {
@@ -91,8 +91,8 @@ describe("log.v1", () => {
 });
 
 describe("cairn.v1", () => {
-  test("an append request reads the same on both sides", () => {
-    fc.assert(
+  test("an append request reads the same on both sides", async () => {
+    await fc.assert(
       fc.property(appendRequests, (request) => {
         const want = request.records.map(plainRecord);
         const read = theirReading("cairn.v1.AppendRequest", encodeAppendRequest(request));
@@ -123,8 +123,8 @@ describe("cairn.v1", () => {
     );
   });
 
-  test("an append response reads the same on both sides", () => {
-    fc.assert(
+  test("an append response reads the same on both sides", async () => {
+    await fc.assert(
       fc.property(offsets, offsets, fc.boolean(), (offset, term, duplicate) => {
         const response = { offset, term, duplicate };
         const read = theirReading("cairn.v1.AppendResponse", encodeAppendResponse(response));
@@ -149,8 +149,8 @@ describe("google.rpc.Status", () => {
     fc.record({ kind: fc.constant("retry-info" as const), retryDelayMs: fc.nat(10_000_000) }),
   );
 
-  test("a status with its details comes back as it was", () => {
-    fc.assert(
+  test("a status with its details comes back as it was", async () => {
+    await fc.assert(
       fc.property(
         fc.nat(1000),
         texts,
@@ -182,8 +182,8 @@ describe("google.rpc.Status", () => {
 });
 
 describe("malformed bytes", () => {
-  test("a message with any one byte changed is read or refused, never thrown", () => {
-    fc.assert(
+  test("a message with any one byte changed is read or refused, never thrown", async () => {
+    await fc.assert(
       fc.property(appendRequests, fc.nat(), fc.nat(255), (request, at, byte) => {
         const bytes = encodeAppendRequest(request);
         bytes[at % bytes.length] = byte;
@@ -252,14 +252,14 @@ describe("malformed bytes", () => {
   });
 });
 
-test("a ProduceRequest is read the same with and without an unknown field at its end", () => {
+test("a ProduceRequest is read the same with and without an unknown field at its end", async () => {
   const byte = fc.constantFrom(0x0a, 0x0a, 0, 1, 2, 3, 4, 0x10, 0x80, 0x81);
   const body = fc.array(byte, { maxLength: 6 });
   const read = (bytes: number[]) => {
     const value = decodeProduceRequest(Uint8Array.from(bytes));
     return value instanceof Malformed ? "malformed" : [...value];
   };
-  fc.assert(
+  await fc.assert(
     fc.property(body, (record) => {
       const request = [0x0a, record.length, ...record];
       expect(read(request)).toEqual(read([...request, 0x78, 1]));

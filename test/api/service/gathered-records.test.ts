@@ -1,7 +1,7 @@
 // Single records that arrive before the same turn of the node share an entry. Each caller still
 // gets its own answer, and all limits hold. The test decides when a turn begins.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
@@ -115,7 +115,7 @@ test("each caller gets the offset of its record, and shared entries stay small",
   const step = fc.tuple(fc.constantFrom(0, 1, 200, 5000, 20_000), fc.nat(5));
   const limit = fc.constantFrom(500, 1 << 20);
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { size: "medium" }), limit, async (steps, batchBytesMax) => {
+    fc.property(fc.array(step, { size: "medium" }), limit, async (steps, batchBytesMax) => {
       const { cluster, produce, turn } = start({ batchBytesMax });
       const texts = steps.map(([length], at) => `${at} `.repeat(length).slice(0, length));
       const answers = texts.map((text, at) => {

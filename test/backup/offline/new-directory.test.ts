@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fillDirectory } from "../../../src/backup/offline/new-directory.ts";
 import type { LogIndex } from "../../../src/core/base/ids.ts";
@@ -33,7 +33,7 @@ function filesIn(folder: string): Record<string, string> {
 test("a directory is filled completely if it holds nothing, and is otherwise left as it was", async () => {
   const outcomes = new Set<boolean>();
   await fc.assert(
-    fc.asyncProperty(directory, async ({ own, others, written, content, fails }) => {
+    fc.property(directory, async ({ own, others, written, content, fails }) => {
       const root = mkdtempSync(path.join(tmpdir(), "cairn-new-directory-"));
       const into = path.join(root, "data");
       mkdirSync(into);

@@ -1,5 +1,5 @@
 // IP addresses and their text forms.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   canonicalIp,
@@ -57,10 +57,10 @@ describe("an address", () => {
     expect(canonicalIp(freeze(mapped))).toEqual(Uint8Array.of(1, 2, 3, 4));
   });
 
-  test("can be parsed from its own text", () => {
+  test("can be parsed from its own text", async () => {
     const lengths = fc.constantFrom(4, 16);
     const ips = lengths.chain((length) => fc.uint8Array({ minLength: length, maxLength: length }));
-    fc.assert(
+    await fc.assert(
       fc.property(ips, (drawn) => {
         const ip = canonicalIp(freeze(drawn));
         expect(ip === null ? null : parseIp(describeIp(ip))).toEqual(ip);

@@ -1,5 +1,5 @@
 // Integers as bytes, with and without a DataView.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   getU64,
@@ -13,7 +13,7 @@ import {
   writeU64,
 } from "../../../src/core/base/encoding/bytes.ts";
 
-test("a number written without a DataView has the same bytes as with one", () => {
+test("a number written without a DataView has the same bytes as with one", async () => {
   const property = fc.property(fc.maxSafeNat(), fc.nat(5), (number, at) => {
     const [plain, viewed] = [new Uint8Array(16), new Uint8Array(16)];
     writeU64(plain, at, number);
@@ -29,14 +29,14 @@ test("a number written without a DataView has the same bytes as with one", () =>
     viewOf(viewed).setUint16(at, number % 2 ** 16);
     expect(plain).toEqual(viewed);
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
-test("hex digits are the bytes they stand for", () => {
+test("hex digits are the bytes they stand for", async () => {
   const property = fc.property(fc.uint8Array({ maxLength: 32 }), (bytes) => {
     const written = new Uint8Array(bytes.length + 2);
     putHex(written, 1, Buffer.from(bytes).toString("hex"));
     expect(written).toEqual(Uint8Array.of(0, ...bytes, 0));
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -1,6 +1,6 @@
 // The checksum of all formats, compared with published examples and a slow version.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { viewOf } from "../../../src/core/base/encoding/bytes.ts";
@@ -31,8 +31,8 @@ describe("crc32c", () => {
     expect(crc32c(Uint8Array.from({ length: 32 }, (_, at) => 31 - at))).toBe(0x113fdb5c);
   });
 
-  test("equals the bit-by-bit version for any bytes, whole or in parts", () => {
-    fc.assert(
+  test("equals the bit-by-bit version for any bytes, whole or in parts", async () => {
+    await fc.assert(
       fc.property(anyBytes, fc.nat(1200), (bytes, cut) => {
         const at = Math.min(cut, bytes.length);
         expect(crc32c(bytes)).toBe(slowCrc32c(bytes));
@@ -43,8 +43,8 @@ describe("crc32c", () => {
   });
 });
 
-test("a view gives the same checksum, in two parts of any length", () => {
-  fc.assert(
+test("a view gives the same checksum, in two parts of any length", async () => {
+  await fc.assert(
     fc.property(anyBytes, fc.nat(), (bytes, number) => {
       const [view, cut] = [viewOf(bytes), number % (bytes.length + 1)];
       const first = crc32cOfView(bytes, view, 0, 0, cut);

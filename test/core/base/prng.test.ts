@@ -1,7 +1,7 @@
 // Random streams: equal seeds give equal streams, forks do not influence each other, and there is
 // no bias.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -24,8 +24,8 @@ describe("a random stream", () => {
     expect(draws(new Prng("s").fork("child"), 5)).toEqual(draws(new Prng("s/child"), 5));
   });
 
-  test("draws integers within its limits, each about equally often", () => {
-    fc.assert(
+  test("draws integers within its limits, each about equally often", async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.integer({ min: 1, max: 50 }), (seed, bound) => {
         const prng = new Prng(seed);
         for (let at = 0; at < 20; at++) {
@@ -43,8 +43,8 @@ describe("a random stream", () => {
     for (const count of counts) expect(count).toBeGreaterThan(800);
   });
 
-  test("shuffles into a permutation of the same items", () => {
-    fc.assert(
+  test("shuffles into a permutation of the same items", async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.array(fc.integer()), (seed, items) => {
         const shuffled = new Prng(seed).shuffled(items);
         expect(shuffled.slice().sort()).toEqual(items.slice().sort());

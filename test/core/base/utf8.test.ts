@@ -1,13 +1,13 @@
 // UTF-8, compared with TextEncoder and TextDecoder.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { decodeUtf8, encodeUtf8, utf8Length } from "../../../src/core/base/encoding/utf8.ts";
 import { cases } from "../../effort.ts";
 
-test("any string is encoded as by TextEncoder, and decoded again", () => {
-  fc.assert(
+test("any string is encoded as by TextEncoder, and decoded again", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       expect(encodeUtf8(text)).toEqual(new TextEncoder().encode(text));
       expect(utf8Length(text)).toBe(new TextEncoder().encode(text).length);
@@ -16,7 +16,7 @@ test("any string is encoded as by TextEncoder, and decoded again", () => {
   );
 });
 
-test("bytes are decoded exactly if TextDecoder decodes them", () => {
+test("bytes are decoded exactly if TextDecoder decodes them", async () => {
   const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   const decodeStrictly = (bytes: Uint8Array): string | null => {
     try {
@@ -25,7 +25,7 @@ test("bytes are decoded exactly if TextDecoder decodes them", () => {
       return null;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 6 }), (bytes) => {
       expect(decodeUtf8(bytes)).toBe(decodeStrictly(bytes));
     }),

@@ -1,6 +1,6 @@
 // The bytes and rules of memberships and control entries.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LogIndex, MemberId, NodeId, Offset, WallMs } from "../../../src/core/base/ids.ts";
 import {
@@ -65,16 +65,16 @@ const memberships = fc
   .filter((membership) => brokenMembership(membership) === null);
 
 describe("a membership", () => {
-  test("is decoded as it was encoded", () => {
-    fc.assert(
+  test("is decoded as it was encoded", async () => {
+    await fc.assert(
       fc.property(memberships, (membership) => {
         expect(decodeMembership(encodeMembership(membership))).toEqual(membership);
       }),
     );
   });
 
-  test("with any byte changed or missing is decoded as null or as another valid one", () => {
-    fc.assert(
+  test("with any byte changed or missing is decoded as null or as another valid one", async () => {
+    await fc.assert(
       fc.property(memberships, fc.nat(), fc.nat(255), fc.boolean(), (membership, at, byte, cut) => {
         const bytes = Uint8Array.from(encodeMembership(membership));
         const place = at % bytes.length;

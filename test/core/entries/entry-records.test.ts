@@ -1,6 +1,6 @@
 // Records are the same whichever API wrote them and whichever reads them, also after compaction.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { REAL_PACKING as gzip } from "../../../src/adapters/packing.ts";
 import { batchesOf } from "../../../src/api/service/reads/records.ts";
@@ -102,8 +102,8 @@ const batches = fc
   })
   .map((all) => all.map((record, offsetDelta) => ({ ...record, offsetDelta })));
 
-test("records keep their nulls, headers and times from Kafka's format to Cairn's and back", () => {
-  fc.assert(
+test("records keep their nulls, headers and times from Kafka's format to Cairn's and back", async () => {
+  await fc.assert(
     fc.property(batches, fc.boolean(), (records, isPacked) => {
       const entry = produced(bodyFor(records, isPacked)) as Entry;
       expect(consumed(entry)).toEqual(records);
@@ -112,8 +112,8 @@ test("records keep their nulls, headers and times from Kafka's format to Cairn's
   );
 });
 
-test("batches that are copied together have the same bytes as one by one", () => {
-  fc.assert(
+test("batches that are copied together have the same bytes as one by one", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(batches, fc.boolean()), { maxLength: 4 }), (all) => {
       const entries = all.map(([records, isCompacted]) => {
         const entry = produced(bodyFor(records, false)) as Entry;
@@ -126,8 +126,8 @@ test("batches that are copied together have the same bytes as one by one", () =>
   );
 });
 
-test("compaction keeps the last record of a key unless it is null, in both formats", () => {
-  fc.assert(
+test("compaction keeps the last record of a key unless it is null, in both formats", async () => {
+  await fc.assert(
     fc.property(batches, fc.boolean(), (records, isPacked) => {
       const kept = records.filter(({ key, value }, at) => {
         const last = records.findLastIndex((other) => other.key?.join() === key?.join());
@@ -158,9 +158,9 @@ test("an unmarked empty value is null for Kafka only where it deletes its key", 
   ]);
 });
 
-test("a mutated batch is refused, or readers of both APIs can read it", () => {
+test("a mutated batch is refused, or readers of both APIs can read it", async () => {
   let accepted = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       batches,
       fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 }),

@@ -1,6 +1,6 @@
 // The bytes of changes of consumer groups.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Offset, PartitionId } from "../../../src/core/base/ids.ts";
 import {
@@ -45,8 +45,8 @@ const change: fc.Arbitrary<GroupChange> = fc.oneof(
   fc.record({ kind: fc.constant("delete" as const), group: name }),
 );
 
-test("a change is the same after its bytes were written and read", () => {
-  fc.assert(
+test("a change is the same after its bytes were written and read", async () => {
+  await fc.assert(
     fc.property(change, (each) => {
       const bytes = encodeGroupChange(each);
       expect(decodeGroupChange(bytes)).toEqual(each);
@@ -58,8 +58,8 @@ test("a change is the same after its bytes were written and read", () => {
   );
 });
 
-test("other bytes are no change, and never an exception", () => {
-  fc.assert(
+test("other bytes are no change, and never an exception", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const read = decodeGroupChange(Uint8Array.of(1, ...bytes));
       if (read !== null) expect(decodeGroupChange(encodeGroupChange(read))).toEqual(read);

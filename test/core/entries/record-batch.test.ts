@@ -1,7 +1,7 @@
 // Batches of records are decoded as they were encoded, match the published protobuf message, and
 // invalid bytes are refused.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 
@@ -24,8 +24,8 @@ const newRecord = fc.record(
 const batch = fc.array(newRecord, { minLength: 1, maxLength: 8 });
 
 describe("a record batch", () => {
-  test("is decoded as it was encoded, in order", () => {
-    fc.assert(
+  test("is decoded as it was encoded, in order", async () => {
+    await fc.assert(
       fc.property(batch, (records) => {
         const decoded = decodeBatch(encodeBatch(records));
         expect(decoded).toEqual(
@@ -49,7 +49,7 @@ describe("a record batch", () => {
       new URL("../../../proto/cairn/v1/batch.proto", import.meta.url).pathname,
     );
     const type = root.lookupType("cairn.v1.RecordBatch");
-    fc.assert(
+    await fc.assert(
       fc.property(batch, (records) => {
         const message = type.toObject(type.decode(encodeBatch(records)), {
           bytes: Array,
@@ -67,8 +67,8 @@ describe("a record batch", () => {
     );
   });
 
-  test("with a changed, missing or additional byte is refused or decoded within its bytes", () => {
-    fc.assert(
+  test("with a changed, missing or additional byte is refused or decoded within its bytes", async () => {
+    await fc.assert(
       fc.property(batch, fc.nat(), fc.nat(255), (records, at, byte) => {
         const bytes = encodeBatch(records);
         const changed = bytes.slice();

@@ -1,5 +1,5 @@
 // Random messages within the limits that messages.ts names.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Address } from "../../../src/core/base/address.ts";
 import { canonicalIp } from "../../../src/core/base/address.ts";
 import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";

@@ -1,6 +1,6 @@
 // Invalid and hostile input: nothing throws, only valid claims change the member table, and no
 // input makes a member flood another one.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { addressOf, id, seconds } from "../../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
@@ -93,8 +93,8 @@ function hear(subject: Subject, bytes: ReturnType<typeof freeze>): number {
   return answers.reduce((sum, answer) => sum + answer.bytes.length, 0);
 }
 
-test("invalid bytes change nothing and are counted", () => {
-  fc.assert(
+test("invalid bytes change nothing and are counted", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       const { parts, drops } = readPacket(freeze(bytes));
       fc.pre(parts.length === 0);
@@ -109,8 +109,8 @@ test("invalid bytes change nothing and are counted", () => {
   );
 });
 
-test("a packet with a wrong checksum changes nothing", () => {
-  fc.assert(
+test("a packet with a wrong checksum changes nothing", async () => {
+  await fc.assert(
     fc.property(fc.array(messages, { minLength: 1, maxLength: 6 }), fc.nat(), (all, at) => {
       const bytes = sealPacket(all.map(encodeMessage), { crc: true, compress: false }).slice();
       const place = 1 + (at % (bytes.length - 1));
@@ -124,9 +124,9 @@ test("a packet with a wrong checksum changes nothing", () => {
   );
 });
 
-test("absurd messages and mutated packets never throw and never stop the timers", () => {
+test("absurd messages and mutated packets never throw and never stop the timers", async () => {
   const seen = fc.array(fc.tuple(packets, mutations, fc.boolean()), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(seen, (all) => {
       const subject = acquainted(3, { membersMax: 6 });
       for (const [packet, changes, isWhole] of all) {
@@ -141,8 +141,8 @@ test("absurd messages and mutated packets never throw and never stop the timers"
   );
 });
 
-test("n received bytes make a member send at most 3n bytes at once", () => {
-  fc.assert(
+test("n received bytes make a member send at most 3n bytes at once", async () => {
+  await fc.assert(
     fc.property(fc.array(packets, { minLength: 1, maxLength: 6 }), (all) => {
       const subject = acquainted(5);
       // An indirect ping's budget also covers its later ack or nack.
@@ -175,8 +175,8 @@ test("a ping too small for its ack gets none, and all pings of a packet share it
   expect(subject.dropped["answer-too-large"]).toBeGreaterThan(50);
 });
 
-test("a member can still refute after absurd claims", () => {
-  fc.assert(
+test("a member can still refute after absurd claims", async () => {
+  await fc.assert(
     fc.property(fc.array(messages, { maxLength: 40 }), (all) => {
       const subject = acquainted(3);
       for (const message of all) subject.receive(9, message);
@@ -185,7 +185,7 @@ test("a member can still refute after absurd claims", () => {
   );
 });
 
-test("streams with any bytes in any pieces never throw and are closed", () => {
+test("streams with any bytes in any pieces never throw and are closed", async () => {
   const bodies = fc.oneof(
     fc.uint8Array({ maxLength: 200 }),
     fc
@@ -205,7 +205,7 @@ test("streams with any bytes in any pieces never throw and are closed", () => {
   const seen = fc.array(fc.tuple(bodies, mutations, fc.integer({ min: 1, max: 40 })), {
     maxLength: 5,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(seen, (all) => {
       const subject = acquainted(2);
       for (const [at, [body, changes, piece]] of all.entries()) {

@@ -1,6 +1,6 @@
 // Beliefs do not depend on the order, repetition or grouping of claims. Also tests the exact rules
 // of which claim wins.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
@@ -75,16 +75,16 @@ const beliefs: fc.Arbitrary<Belief> = fc
     announcement: announcementOf(announced),
   }));
 
-test("merging beliefs is commutative", () => {
-  fc.assert(
+test("merging beliefs is commutative", async () => {
+  await fc.assert(
     fc.property(beliefs, beliefs, (a, b) => {
       expect(mergeBeliefs(a, b)).toEqual(mergeBeliefs(b, a));
     }),
   );
 });
 
-test("merging beliefs is associative", () => {
-  fc.assert(
+test("merging beliefs is associative", async () => {
+  await fc.assert(
     fc.property(beliefs, beliefs, beliefs, (a, b, c) => {
       const left = mergeBeliefs(mergeBeliefs(a, b), c);
       expect(left).toEqual(mergeBeliefs(a, mergeBeliefs(b, c)));
@@ -92,22 +92,22 @@ test("merging beliefs is associative", () => {
   );
 });
 
-test("merging a belief with itself changes nothing", () => {
-  fc.assert(
+test("merging a belief with itself changes nothing", async () => {
+  await fc.assert(
     fc.property(beliefs, (a) => {
       expect(mergeBeliefs(a, a)).toEqual(a);
     }),
   );
 });
 
-test("claims in any order and any number give the same belief", () => {
+test("claims in any order and any number give the same belief", async () => {
   const drawn = fc.array(claims, { maxLength: 12 }).chain((all) =>
     fc.record({
       all: fc.constant(all),
       again: fc.shuffledSubarray([...all, ...all], { minLength: all.length }),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(announcements, drawn, (first, { all, again }) => {
       const inOrder = all.reduce(believe, beliefOf(first));
       const shuffled = [...again, ...all].reduce(believe, beliefOf(first));
@@ -116,8 +116,8 @@ test("claims in any order and any number give the same belief", () => {
   );
 });
 
-test("a belief never goes back", () => {
-  fc.assert(
+test("a belief never goes back", async () => {
+  await fc.assert(
     fc.property(beliefs, claims, (belief, claim) => {
       const after = believe(belief, claim);
       expect(compareStandings(after.standing, belief.standing)).toBeGreaterThanOrEqual(0);

@@ -1,6 +1,6 @@
 // Encoded messages decode to the same value. Any other input is refused with a reason and limited
 // memory.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, type FrozenBytes, freeze, viewOf } from "../../../src/core/base/encoding/bytes.ts";
 import { decodeCoordinate } from "../../../src/core/gossip/codec/coordinate.ts";
@@ -143,9 +143,9 @@ describe("compression", () => {
     .array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 3000 })), { maxLength: 20 })
     .map((runs) => concat(runs.map(([byte, length]) => new Uint8Array(length).fill(byte))));
 
-  test("returns the original bytes", () => {
+  test("returns the original bytes", async () => {
     const plains = fc.oneof(fc.uint8Array({ maxLength: 6000 }), repetitive);
-    fc.assert(
+    await fc.assert(
       fc.property(plains, (plain) => {
         expect(lzwDecode(lzwEncode(plain), PLAIN_BYTES_MAX)).toEqual(plain);
       }),
@@ -166,8 +166,8 @@ describe("compression", () => {
     expect(lzwDecode(lzwEncode(new Uint8Array(0)), 0)).toEqual(new Uint8Array(0));
   });
 
-  test("of any bytes returns bytes or a reason", () => {
-    fc.assert(
+  test("of any bytes returns bytes or a reason", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (packed) => {
         const plain = lzwDecode(packed, 1000);
         if (typeof plain !== "string") expect(plain.length).toBeLessThanOrEqual(1000);
@@ -186,8 +186,8 @@ describe("compression", () => {
 describe("a packet", () => {
   const someMessages = fc.array(packetMessage, { minLength: 1, maxLength: 127 });
 
-  test("is read back as it was written, with any wrappers", () => {
-    fc.assert(
+  test("is read back as it was written, with any wrappers", async () => {
+    await fc.assert(
       fc.property(someMessages, wrappers, (messages, wrapped) => {
         const encoded = messages.map(encodeMessage);
         const { parts, drops } = readPacket(sealPacket(encoded, wrapped));
@@ -214,8 +214,8 @@ describe("a packet", () => {
     expect(() => sealPacket([], { crc: false, compress: false })).toThrow("127");
   });
 
-  test("of any bytes never throws", () => {
-    fc.assert(
+  test("of any bytes never throws", async () => {
+    await fc.assert(
       fc.property(frozenBytes(300), (bytes) => {
         const { parts, drops } = readPacket(bytes);
         expect(parts.length + drops.length).toBeGreaterThan(0);
@@ -236,8 +236,8 @@ describe("a packet", () => {
       return freeze(cut % 3 === 0 ? bytes.subarray(0, cut % bytes.length) : bytes);
     });
 
-  test("that was mutated never throws, and its accepted parts are valid", () => {
-    fc.assert(
+  test("that was mutated never throws, and its accepted parts are valid", async () => {
+    await fc.assert(
       fc.property(mutated, (bytes) => {
         for (const { message } of readPacket(bytes).parts) {
           const again = readPacket(sealPacket([encodeMessage(message)], plainly));
@@ -387,8 +387,8 @@ describe("a claim", () => {
 describe("a stream", () => {
   const flags = fc.record({ compress: fc.boolean() });
 
-  test("is read back as it was written, in any pieces", () => {
-    fc.assert(
+  test("is read back as it was written, in any pieces", async () => {
+    await fc.assert(
       fc.property(streamMessage, flags, fc.integer({ min: 1, max: 900 }), (message, flag, step) => {
         const bytes = encodeStream(message, flag);
         const reader = new StreamReader();
@@ -456,8 +456,8 @@ describe("a stream", () => {
 });
 
 describe("tags", () => {
-  test("are read back as they were written", () => {
-    fc.assert(
+  test("are read back as they were written", async () => {
+    await fc.assert(
       fc.property(tags, (drawn) => {
         expect(decodeTags(encodeTags(drawn))).toEqual(drawn);
       }),

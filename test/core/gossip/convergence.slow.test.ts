@@ -1,6 +1,6 @@
 // Members that received the same rumors in any order, duplicated or partly lost, agree after they
 // have exchanged their tables.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { addressOf } from "../../../sim/fuzzers/gossip/fleet.ts";
 import { encodeMessage } from "../../../src/core/gossip/codec/message-codec.ts";
@@ -36,14 +36,14 @@ function hear(subject: Subject, rumor: PacketMessage): void {
   subject.step({ kind: "packet", from: addressOf(200), bytes });
 }
 
-test("members agree after the same rumors, in any order and number", () => {
+test("members agree after the same rumors, in any order and number", async () => {
   const drawn = fc.array(rumors, { maxLength: 14 }).chain((all) =>
     fc.record({
       all: fc.constant(all),
       shuffled: fc.shuffledSubarray([...all, ...all], { minLength: 0 }),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(drawn, ({ all, shuffled }) => {
       const [one, other] = [acquainted(4), acquainted(4)];
       for (const rumor of all) hear(one, rumor);
@@ -76,9 +76,9 @@ function show(from: Subject, to: Subject): void {
   to.receiveStream(streams, 202, { ...table, nodes });
 }
 
-test("members that lost some rumors agree after a push/pull", () => {
+test("members that lost some rumors agree after a push/pull", async () => {
   const drawn = fc.array(fc.tuple(rumors, fc.boolean(), fc.boolean()), { maxLength: 14 });
-  fc.assert(
+  await fc.assert(
     fc.property(drawn, (all) => {
       const [one, other] = [acquainted(4), acquainted(4)];
       for (const [rumor, isKnownToOne, isKnownToOther] of all) {

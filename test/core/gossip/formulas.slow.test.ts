@@ -1,6 +1,6 @@
 // Exact results of all formulas. The expected values are those of stock agents, or were calculated
 // in another way than in the code.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Micros, millis } from "../../../src/core/base/ids.ts";
 import {
@@ -91,9 +91,9 @@ test("the thousandths of a logarithm bound the number from both sides", () => {
   }
 });
 
-test("a share of a logarithm bounds the quotient from both sides", () => {
+test("a share of a logarithm bounds the quotient from both sides", async () => {
   const count = fc.integer({ min: 1, max: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(count, count, fc.integer({ min: 0, max: 300 }), (one, other, span) => {
       const part = Math.min(one, other);
       const whole = Math.max(2, one, other);
@@ -183,9 +183,9 @@ test("confirmations shorten a suspicion as they do at a stock agent", () => {
   }
 });
 
-test("a suspicion never outlasts its maximum, and each confirmation shortens it", () => {
+test("a suspicion never outlasts its maximum, and each confirmation shortens it", async () => {
   const spans = fc.integer({ min: 1, max: 100_000_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       spans,
       fc.integer({ min: 1, max: 8 }),

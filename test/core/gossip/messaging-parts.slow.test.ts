@@ -1,6 +1,6 @@
 // The parts of user events and queries, each by itself: recent items, coalescing, filters and the
 // allowance for answers.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { id } from "../../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
@@ -51,9 +51,9 @@ describe("recent items", () => {
     expect(recent.add(2, time(1), "more")).toBe("queue-full");
   });
 
-  test("never exceed their byte limit, and dropped ones do not count as new again", () => {
+  test("never exceed their byte limit, and dropped ones do not count as new again", async () => {
     const move = fc.tuple(fc.integer({ min: 1, max: 700 }), fc.integer({ min: 1, max: 90 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(move, { maxLength: 80 }), (moves) => {
         const recent = makeRecent();
         const messages = new Set<string>();
@@ -173,8 +173,8 @@ describe("filters", () => {
     expect(match(...many.slice(1))).toBe("matches");
   });
 
-  test("of any bytes never throw", () => {
-    fc.assert(
+  test("of any bytes never throw", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.constantFrom(0, 1), (bytes, kind) => {
         const filter = freeze(Uint8Array.of(kind, ...bytes));
         expect(["matches", "differs", "unreadable"]).toContain(

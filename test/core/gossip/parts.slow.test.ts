@@ -1,6 +1,6 @@
 // The small parts of gossip, each by itself: the rumor queue, suspicions, the probe order, the
 // Lamport clock and local health.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { type Instant, millis } from "../../../src/core/base/ids.ts";
@@ -70,9 +70,9 @@ test("a full queue drops the rumor sent most, and of those the oldest", () => {
   expect(marks(queue.take(2, 1400, 127, 9))).toEqual([4, 1, 3]);
 });
 
-test("the queue never exceeds its limit", () => {
+test("the queue never exceeds its limit", async () => {
   const move = fc.tuple(fc.constantFrom("a", "b", "c", null), fc.integer({ min: 1, max: 90 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(move, { maxLength: 60 }), (moves) => {
       const queue = new BroadcastQueue(5);
       for (const [subject, length] of moves) {
@@ -122,9 +122,9 @@ test("each lap of the probe order has every member once, in a new order", () => 
   expect(new Set(laps.map((lap) => lap.join())).size).toBeGreaterThan(1);
 });
 
-test("the probe order reaches every member within two laps, while others come and go", () => {
+test("the probe order reaches every member within two laps, while others come and go", async () => {
   const change = fc.tuple(fc.boolean(), fc.integer({ min: 0, max: 7 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 40 }), fc.string(), (changes, seed) => {
       const order = new ProbeOrder(new Prng(seed));
       const others = new Set<string>();

@@ -1,6 +1,6 @@
 // Regular expressions of query filters: they match as in RE2, invalid and expensive ones are
 // refused, and none is slow.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   EXPRESSION_COST_MAX,
@@ -126,9 +126,9 @@ describe("an expression", () => {
     ),
   }));
 
-  test("matches where JavaScript's own expression matches", () => {
+  test("matches where JavaScript's own expression matches", async () => {
     const text = fc.string({ unit: fc.constantFrom("a", "b", "1", "-"), maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(expressions.all, text, (expression, drawn) => {
         expect(isFound(expression, drawn)).toBe(new RegExp(expression, "u").test(drawn));
       }),
@@ -136,10 +136,10 @@ describe("an expression", () => {
     );
   });
 
-  test("of any text never throws and never compiles to a large program", () => {
+  test("of any text never throws and never compiles to a large program", async () => {
     const parts = ["{9}", "{0,40}", "{99,}", "(?i)", "(?:", "\\Q", "\\E", "\\pL", "\\x{10ffff}"];
     const unit = fc.constantFrom(..."()[]{}*+?|\\^$.-,ab019iPQE:<>\n", ...parts);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(unit, { maxLength: 30 }), (drawn) => {
         const parsed = parseExpression(drawn.join(""));
         expect([true, false, undefined]).toContain(parsed?.test("ab01-"));

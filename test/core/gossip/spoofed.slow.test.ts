@@ -1,6 +1,6 @@
 // Packets from any address: a member never sends more than three bytes for each received one, never
 // dials, never throws, and reports each source at most once a minute.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Address } from "../../../src/core/base/address.ts";
 import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
@@ -87,10 +87,10 @@ const shortestPing: PacketMessage = {
 };
 
 describe("a spoofed packet", () => {
-  test("never makes us send more than three times its size at once", () => {
+  test("never makes us send more than three times its size at once", async () => {
     const messages = fc.array(pointed, { minLength: 1, maxLength: 60 });
     const wrappers = fc.record({ crc: fc.boolean(), compress: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(address, messages, wrappers, (from, drawn, wrapped) => {
         const bytes = sealPacket(drawn.map(encodeMessage), wrapped);
         expect(answeredBytes(makeMember(), from, bytes)).toBeLessThanOrEqual(3 * bytes.length);
@@ -110,7 +110,7 @@ describe("a spoofed packet", () => {
     }
   });
 
-  test("of any or mutated bytes never throws and is limited, too", () => {
+  test("of any or mutated bytes never throws and is limited, too", async () => {
     const goldens = vectors.messages.map(({ hex }) => bytesOf(hex));
     const mutated = fc
       .tuple(
@@ -123,7 +123,7 @@ describe("a spoofed packet", () => {
         return freeze(bytes);
       });
     const gossip = makeMember();
-    fc.assert(
+    await fc.assert(
       fc.property(address, fc.oneof(frozenBytes(200), mutated), (from, bytes) => {
         expect(answeredBytes(gossip, from, bytes)).toBeLessThanOrEqual(3 * bytes.length);
       }),
@@ -165,8 +165,8 @@ describe("a spoofed packet", () => {
 
 describe("a stream from an unknown address", () => {
   const streamId = 2 as StreamId;
-  test("that is garbage is closed, counted and changes nothing", () => {
-    fc.assert(
+  test("that is garbage is closed, counted and changes nothing", async () => {
+    await fc.assert(
       fc.property(frozenBytes(300), (bytes) => {
         const gossip = makeMember();
         const before = gossip.status().members;

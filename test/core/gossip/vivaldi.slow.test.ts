@@ -1,6 +1,6 @@
 // Network coordinates: the formulas, the limits, and that estimates approach the real round trips.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Fleet, seconds } from "../../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
@@ -98,7 +98,7 @@ test("the adjustment is half the mean of the last twenty errors of the space", (
   expect(Math.abs(errors.at(-1) ?? 1)).toBeLessThan(Math.abs(errors[5] ?? 0));
 });
 
-test("our coordinate stays valid after any received ones", () => {
+test("our coordinate stays valid after any received ones", async () => {
   const place = fc.double({ min: -1000, max: 1000, noNaN: true });
   const claims = fc.record({
     adjustment: place,
@@ -107,7 +107,7 @@ test("our coordinate stays valid after any received ones", () => {
     vector: fc.array(place, { minLength: 8, maxLength: 8 }),
   });
   const observed = fc.array(fc.tuple(claims, fc.nat(10_000_000)), { maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(observed, (rounds) => {
       const vivaldi = fresh();
       for (const [claim, span] of rounds) {

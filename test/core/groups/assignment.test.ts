@@ -1,6 +1,6 @@
 // How partitions are divided: evenly, with few moves, and fairly by topic.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { PartitionId } from "../../../src/core/base/ids.ts";
 import { assignPartitions, type Consumer } from "../../../src/core/groups/assignment.ts";
@@ -75,8 +75,8 @@ const situation = fc
   });
 
 describe("partitions", () => {
-  test("go to members that want them, as evenly as possible", () => {
-    fc.assert(
+  test("go to members that want them, as evenly as possible", async () => {
+    await fc.assert(
       fc.property(situation, ({ wanted, topics, before, gone }) => {
         const consumers = consumersOf(...wanted);
         const owners = new Map(
@@ -102,8 +102,8 @@ describe("partitions", () => {
     );
   });
 
-  test("stay where they are if no move makes the division more even", () => {
-    fc.assert(
+  test("stay where they are if no move makes the division more even", async () => {
+    await fc.assert(
       fc.property(situation, ({ wanted, topics, before, gone }) => {
         const consumers = consumersOf(...wanted.map(() => "abc"));
         const owners = new Map(

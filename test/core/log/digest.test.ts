@@ -1,7 +1,7 @@
 // Digests of ranges of entries: joined from parts without reading entries, equal wherever segments
 // end, and what happens if they differ from the cluster's.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { crc32c, crc32cJoined } from "../../../src/core/base/encoding/crc32c.ts";
@@ -23,9 +23,9 @@ function digestOf(entries: readonly Parameters<typeof digestAfter>[1][]): number
   return entries.reduce(digestAfter, NO_DIGEST);
 }
 
-test("the checksum of two parts is that of the whole", () => {
+test("the checksum of two parts is that of the whole", async () => {
   const bytes = fc.uint8Array({ maxLength: 300 });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, (first, second) => {
       const whole = crc32c(second, crc32c(first));
       expect(crc32cJoined(crc32c(first), crc32c(second), second.length)).toBe(whole);

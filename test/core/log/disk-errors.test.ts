@@ -1,6 +1,6 @@
 // Any write or sync that fails stops the log: nothing is acknowledged from then on, nothing is
 // tried again, and reads continue. For a full disk see full-disk.test.ts.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { InvariantViolation } from "../../../src/core/base/assert.ts";
@@ -63,9 +63,9 @@ describe("a failed operation", () => {
     },
   );
 
-  test("at any point leaves a directory that opens with all that was acknowledged", () => {
+  test("at any point leaves a directory that opens with all that was acknowledged", async () => {
     const codes = fc.constantFrom<DiskErrorCode>("EIO", "ENOSPC");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: 130 }), codes, fc.boolean(), (place, code, powerLoss) => {
         const driver = new LogDriver(new FakeDisk(), SMALL, takingTurns());
         let left = place;
@@ -94,9 +94,9 @@ describe("a failed operation", () => {
 });
 
 describe("a failed sync", () => {
-  test("leaves readable bytes that are not durable; a restart serves what is there", () => {
+  test("leaves readable bytes that are not durable; a restart serves what is there", async () => {
     let worked = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: 45 }), (place) => {
         const driver = new LogDriver(new FakeDisk(), SMALL, takingTurns());
         let left = place;

@@ -1,7 +1,7 @@
 // A full disk: writes that do not fit are undone and wait, reads continue, and everything continues
 // once there is room. With the reserve, a node can write a checkpoint, trim the log, and stop.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../../sim/checks/disk/scanned-store.ts";
 import type { DiskOperation } from "../../../src/core/base/disk.ts";
@@ -84,9 +84,9 @@ describe("a write that meets a full disk", () => {
     }
   });
 
-  test("at any point, however often, loses nothing and poisons nothing", () => {
+  test("at any point, however often, loses nothing and poisons nothing", async () => {
     const rooms = fc.array(fc.nat({ max: 900 }), { minLength: 1, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(rooms, fc.constantFrom(0, 300), (steps, preallocateBytes) => {
         const options = { ...SMALL, preallocateBytes };
         const driver = openedLog(options);
@@ -552,9 +552,9 @@ describe("a directory on a full disk", () => {
     return driver.disk.killImage();
   }
 
-  test("opens without a reserve, whatever caches are missing, and continues after a trim", () => {
+  test("opens without a reserve, whatever caches are missing, and continues after a trim", async () => {
     const lost = fc.array(fc.nat({ max: 40 }), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.boolean(), lost, fc.nat({ max: 300 }), (isClean, gone, room) => {
         const image = left(isClean);
         const caches = [...image.keys()].filter((file) => /index|seal|catalogue/.test(file));

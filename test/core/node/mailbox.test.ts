@@ -1,6 +1,6 @@
 // Classes of messages: limits, refusals, order, and that none delays another for ever.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import type { LinkId, RequestId } from "../../../src/core/base/ids.ts";
@@ -68,9 +68,9 @@ describe("a mailbox", () => {
     expect(mailbox.take(60).map(numberOf)).toContain(9999);
   });
 
-  test("loses nothing and keeps each class in order", () => {
+  test("loses nothing and keeps each class in order", async () => {
     const mail = fc.array(fc.constantFrom<MailClass>(...MAIL_CLASSES), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(mail, fc.integer({ min: 1, max: 20 }), (classes, turn) => {
         const mailbox = new Mailbox(1000);
         const sent = new Map<MailClass, number[]>();

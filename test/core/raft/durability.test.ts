@@ -1,6 +1,6 @@
 // No message leaves before the state that it depends on is durable. The leader's own disk counts
 // like any other. Confirmations of replaced writes do not count (an ABA problem).
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Instant, LogIndex, WriteId } from "../../../src/core/base/ids.ts";
 import { type Entry, type LogWrite, pointAfter } from "../../../src/core/entries/entry.ts";
@@ -231,7 +231,7 @@ describe("a journal", () => {
     }
   }
 
-  test("knows exactly what is durable, and writes exactly what is missing", () => {
+  test("knows exactly what is durable, and writes exactly what is missing", async () => {
     const move = fc.oneof(
       { weight: 4, arbitrary: fc.record({ kind: fc.constant("append"), pick: fc.nat(3) }) },
       { weight: 2, arbitrary: fc.record({ kind: fc.constant("truncate"), pick: fc.nat(20) }) },
@@ -269,7 +269,7 @@ describe("a journal", () => {
       expect(model.onDisk()).toEqual(model.log);
       expect(journal.durableIndex).toBe(model.log.length);
     });
-    fc.assert(property, { seed: 3, numRuns: cases(500) });
+    await fc.assert(property, { seed: 3, numRuns: cases(500) });
   });
 
   test("refuses the confirmation of a write that was never taken", () => {

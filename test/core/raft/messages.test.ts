@@ -1,6 +1,6 @@
 // Invalid or hostile messages have no effect, are counted, and never stop a server. Also the
 // contract of the state machine: one step at a time, and equal events give equal outputs.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Instant, WriteId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -136,7 +136,7 @@ describe("a message that no correct peer sends", () => {
     expect(server.status).toMatchObject({ dropped: 1, lastIndex: 2 });
   });
 
-  test("never makes a server throw an error, whatever it contains", () => {
+  test("never makes a server throw an error, whatever it contains", async () => {
     const number = fc.oneof(
       { weight: 6, arbitrary: fc.nat(6) },
       { weight: 1, arbitrary: fc.constantFrom(-1, 0.5, Number.NaN, 2 ** 53, 2 ** 48, 1e300) },
@@ -219,7 +219,7 @@ describe("a message that no correct peer sends", () => {
         server.step({ kind: "read-requested", readId: 4, deadline: server.raft.deadline });
       }
     });
-    fc.assert(property, { seed: 4, numRuns: cases(400) });
+    await fc.assert(property, { seed: 4, numRuns: cases(400) });
   });
 });
 
@@ -299,7 +299,7 @@ describe("the state machine", () => {
     return outputs;
   }
 
-  test("gives equal outputs for equal events, also with another one running next to it", () => {
+  test("gives equal outputs for equal events, also with another one running next to it", async () => {
     let roles = 0;
     const property = fc.property(fc.array(event, { maxLength: 60, size: "max" }), (choices) => {
       const once = play(choices, null);
@@ -308,7 +308,7 @@ describe("the state machine", () => {
       expect(again).toEqual(once);
       if (JSON.stringify(once).includes('"role":"leader"')) roles += 1;
     });
-    fc.assert(property, { seed: 5, numRuns: cases(200) });
+    await fc.assert(property, { seed: 5, numRuns: cases(200) });
     expect(roles).toBeGreaterThan(10);
   });
 

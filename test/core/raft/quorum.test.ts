@@ -1,5 +1,5 @@
 // Majorities: tables, and properties compared with a slow version that counts instead of sorting.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { MemberId } from "../../../src/core/base/ids.ts";
 import {
@@ -55,8 +55,8 @@ describe("a majority", () => {
     expect(reachedByMajority(values)).toBe(reached);
   });
 
-  test("reaches the value that counting gives", () => {
-    fc.assert(
+  test("reaches the value that counting gives", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20), { maxLength: 11 }), (values) => {
         expect(reachedByMajority(values)).toBe(reachedByCounting(values));
       }),
@@ -91,8 +91,8 @@ describe("an election", () => {
     expect(electionOutcome(voters, granted, refused)).toBe(outcome);
   });
 
-  test("is won or lost exactly when no further vote can change it", () => {
-    fc.assert(
+  test("is won or lost exactly when no further vote can change it", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.nat(9), fc.nat(9), (voters, a, b) => {
         const granted = Math.min(a, voters);
         const refused = Math.min(b, voters - granted);
@@ -131,7 +131,7 @@ describe("a joint quorum", () => {
     expect(reachedByQuorum(quorum, (id) => values[id] ?? 0)).toBe(reached);
   });
 
-  test("has reached what both halves have reached", () => {
+  test("has reached what both halves have reached", async () => {
     const property = fc.property(halves, fc.array(fc.nat(20), { minLength: 7 }), (half, values) => {
       const of = (ids: readonly MemberId[]): number =>
         reachedByCounting(ids.map((id) => values[Number(id)] ?? 0));
@@ -139,7 +139,7 @@ describe("a joint quorum", () => {
         half.outgoing.length === 0 ? of(half.voters) : Math.min(of(half.voters), of(half.outgoing));
       expect(reachedByQuorum(half, (id) => values[Number(id)] ?? 0)).toBe(slow);
     });
-    fc.assert(property, { seed: 3, numRuns: cases(2000) });
+    await fc.assert(property, { seed: 3, numRuns: cases(2000) });
   });
 
   // As in etcd's joint_vote.
@@ -159,7 +159,7 @@ describe("a joint quorum", () => {
     expect(jointOutcome(electorates(voters, outgoing), answer)).toBe(outcome);
   });
 
-  test("is won if both halves are won, lost if one is lost, and undecided otherwise", () => {
+  test("is won if both halves are won, lost if one is lost, and undecided otherwise", async () => {
     const answers = fc.array(fc.constantFrom("granted", "refused", null), { minLength: 7 });
     const property = fc.property(halves, answers, (half, given) => {
       const answer = (id: MemberId) => given[Number(id)] ?? null;
@@ -173,6 +173,6 @@ describe("a joint quorum", () => {
       const slow = first === "won" && second === "won" ? "won" : both;
       expect(jointOutcome(half, answer)).toBe(half.outgoing.length === 0 ? first : slow);
     });
-    fc.assert(property, { seed: 4, numRuns: cases(3000) });
+    await fc.assert(property, { seed: 4, numRuns: cases(3000) });
   });
 });

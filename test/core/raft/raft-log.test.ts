@@ -1,5 +1,5 @@
 // The log without its bytes, compared with a plain array of all entries.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Entry, LOG_START, pointAfter } from "../../../src/core/entries/entry.ts";
 import { RaftLog, RECENT_ENTRIES_MAX } from "../../../src/core/raft/raft-log.ts";
@@ -10,7 +10,7 @@ const sizeOf = (entries: readonly Entry[]) =>
   entries.reduce((bytes, { frame }) => bytes + frame.length, 0);
 
 describe("the log", () => {
-  test("has the same terms and sizes as an array of all entries", () => {
+  test("has the same terms and sizes as an array of all entries", async () => {
     const move = fc.oneof(
       { weight: 4, arbitrary: fc.record({ kind: fc.constant("append"), pick: fc.nat(400) }) },
       { weight: 1, arbitrary: fc.record({ kind: fc.constant("truncate"), pick: fc.nat(4000) }) },
@@ -47,7 +47,7 @@ describe("the log", () => {
         checkEqual(tail, all, start, pick);
       }
     });
-    fc.assert(property, { seed: 6, numRuns: cases(50) });
+    await fc.assert(property, { seed: 6, numRuns: cases(50) });
   });
 
   /** Entries up to `start` are trimmed. Only the end of the log after `start` is known. */

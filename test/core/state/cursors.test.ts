@@ -1,6 +1,6 @@
 // Cursors and fences while entries are appended, truncated and committed, and in checkpoints.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LogIndex, Offset, Term, WallMs } from "../../../src/core/base/ids.ts";
 import type { Control, EntryHead } from "../../../src/core/entries/entry.ts";
@@ -113,7 +113,7 @@ describe("a cursor", () => {
   });
 });
 
-test("a checkpoint restores cursors and fence as they were committed", () => {
+test("a checkpoint restores cursors and fence as they were committed", async () => {
   const steps = fc.array(
     fc.oneof(
       fc.record({ name: fc.constantFrom("a", "b", "ü"), offset: fc.option(fc.nat(9)) }),
@@ -121,7 +121,7 @@ test("a checkpoint restores cursors and fence as they were committed", () => {
     ),
     { maxLength: 12 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.nat(), (list, cut) => {
       const [whole, prefix] = [State.empty(10), State.empty(10)];
       const committed = list.length === 0 ? 0 : cut % (list.length + 1);

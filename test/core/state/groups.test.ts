@@ -1,6 +1,6 @@
 // Consumer groups in the log: which commits are valid, what a truncation undoes, and what expires.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../../src/core/base/ids.ts";
 import type { GroupChange, GroupMember, MemberProtocol } from "../../../src/core/entries/groups.ts";
@@ -201,8 +201,8 @@ const step = fc.oneof(
     ),
 );
 
-test("a truncated log and a checkpoint have the groups of the entries that are left", () => {
-  fc.assert(
+test("a truncated log and a checkpoint have the groups of the entries that are left", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const log = new Log();
       const states = [log.table.sorted()];

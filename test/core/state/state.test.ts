@@ -1,6 +1,6 @@
 // The replicated state while entries are appended, truncated and committed.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../../src/core/base/ids.ts";
@@ -234,8 +234,8 @@ const walk = fc.array(
   { maxLength: 60 },
 );
 
-test("the state after truncations equals one that only got the remaining entries", () => {
-  fc.assert(
+test("the state after truncations equals one that only got the remaining entries", async () => {
+  await fc.assert(
     fc.property(walk, (steps) => {
       const state = State.empty(3);
       let log: EntryHead[] = [];

@@ -1,7 +1,7 @@
 // Topics in the replicated state: admission, truncation, and checkpoints that do not depend on what
 // is still uncommitted.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
@@ -171,8 +171,8 @@ const machine = new Uint8Array(0) as never;
 const idOf = (state: State, name: string) =>
   state.topics.infos(null).find((topic) => topic.name === name)?.id ?? null;
 
-test("a client that knows a topic's id reaches the topic until it is deleted, and no other one", () => {
-  fc.assert(
+test("a client that knows a topic's id reaches the topic until it is deleted, and no other one", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const state = State.empty(10);
       /** Each topic that there was, with the partition that its id leads to. */
@@ -202,8 +202,8 @@ test("a client that knows a topic's id reaches the topic until it is deleted, an
 });
 
 describe("a checkpoint", () => {
-  test("is the same whatever was appended after it, and whatever was truncated", () => {
-    fc.assert(
+  test("is the same whatever was appended after it, and whatever was truncated", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.array(step), fc.nat(), (kept, lost, at) => {
         const state = State.empty(10);
         for (const one of kept) apply(state, one);

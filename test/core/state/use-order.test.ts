@@ -1,6 +1,6 @@
 // The order of use follows changes and truncations, and leaps of log time count as little.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { LogIndex, WallMs } from "../../../src/core/base/ids.ts";
 import { History, VersionedMap } from "../../../src/core/state/history.ts";
@@ -13,9 +13,9 @@ interface Row {
   readonly lane: number;
 }
 
-test("after any changes and truncations, the values are in the order of their entries", () => {
+test("after any changes and truncations, the values are in the order of their entries", async () => {
   const step = fc.record({ key: fc.nat(5), lane: fc.nat(3), cut: fc.nat(12), commits: fc.nat(5) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { size: "large" }), (steps) => {
       const history = new History();
       const orders = [0, 1].map(() => new UseOrder<Row>(({ index }) => index));

@@ -8,7 +8,7 @@ import { createRequire } from "node:module";
 import timers from "node:timers";
 import { setInterval as every, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Kafka } from "kafkajs";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
@@ -24,6 +24,7 @@ import {
 } from "../../../sim/sim.ts";
 import { FAULTS } from "../../../sim/tools/app/app-plan.ts";
 import { cases } from "../../effort.ts";
+import { runDetails } from "../../run-details.ts";
 
 /** What a CommonJS module holds that was loaded before the run. */
 const required: typeof import("node:timers/promises") = {
@@ -413,10 +414,10 @@ describe("a failure", () => {
   });
 
   test("is shrunk by fast-check, too", async () => {
-    const property = fc.asyncProperty(appPlans(fc), async (plan) => {
+    const property = fc.property(appPlans(fc), async (plan) => {
       await simulateApp(plan, fragile, { runsTwice: false });
     });
-    const { counterexample } = await fc.check(property, { seed: 1, numRuns: 20 });
+    const { counterexample } = await runDetails(property, { seed: 1, numRuns: 20 });
     expect(counterexample?.[0].faults).toMatchObject([{ kind: "crash", at: "mark", forMs: 100 }]);
   });
 });

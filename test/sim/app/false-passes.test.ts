@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Kafka } from "kafkajs";
 import { expect, test } from "vitest";
 import {
@@ -15,6 +15,7 @@ import {
   exploreApp,
   simulateApp,
 } from "../../../sim/sim.ts";
+import { runDetails } from "../../run-details.ts";
 import { failureOf, ONCE, watchWarnings } from "./helpers.ts";
 
 const ALONE = { seed: 1, nodes: 1, faults: [] };
@@ -178,11 +179,11 @@ async function checkProperty(
   appOf: (run: number) => App,
 ): Promise<unknown> {
   let run = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     appPlans(fc, { kinds, nodes: 1 }),
     async (plan) => void (await simulateApp(plan, appOf(run++), ONCE)),
   );
-  return (await fc.check(property, { numRuns: 10, endOnFailure: true })).errorInstance;
+  return (await runDetails(property, { numRuns: 10, endOnFailure: true })).errorInstance;
 }
 
 const idleUntilHealed: App = async (tools) => {
@@ -315,16 +316,20 @@ test("a partition that cuts nothing is refused", async () => {
   await expect(simulateApp({ seed: 1 }, app, ONCE)).rejects.toThrow("this cuts nothing");
 });
 
-test("appPlans draws no empty plan, but shrinks to one", () => {
+test("appPlans draws no empty plan, but shrinks to one", async () => {
   const plans = appPlans(fc, { kinds: ["partition", "node-crash"] });
-  expect(fc.sample(plans, 200).filter(({ faults }) => faults.length === 0)).toEqual([]);
-  const { counterexample } = fc.check(fc.property(plans, (_) => false));
+  expect(
+    (await fc.sample(plans, { numRuns: 200 })).filter(({ faults }) => faults.length === 0),
+  ).toEqual([]);
+  const { counterexample } = await runDetails(fc.property(plans, (_) => false));
   expect(counterexample).toMatchObject([{ faults: [] }]);
 });
 
 test("a printed counterexample fails as a test once its faults no longer strike", async () => {
   const plans = appPlans(fc, { kinds: ["crash"], nodes: 1 });
-  const { counterexample } = fc.check(fc.property(plans, ({ faults }) => faults.length === 0));
+  const { counterexample } = await runDetails(
+    fc.property(plans, ({ faults }) => faults.length === 0),
+  );
   const pasted = JSON.parse(fc.stringify(counterexample?.[0]));
   expect({ ...pasted, mayMiss: true }).toEqual(counterexample?.[0]);
   const idle = simulateApp(pasted, async () => undefined, ONCE);

@@ -1,7 +1,7 @@
 // A user's state machine and invariant in a run: if the invariant holds, the run passes; if not, it
 // fails under the name that the user gave.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { type EntryHead, planOf, plans, runPlan, type StateMachine } from "../../../sim/sim.ts";
@@ -109,13 +109,13 @@ test("a machine that returns promises ends the run with the reason", () => {
   expect(report.violation?.facts.join(" ")).toContain("it returned a promise");
 });
 
-test("plans with crashes restore a machine whose records are short", () => {
+test("plans with crashes restore a machine whose records are short", async () => {
   const values = {
     encode: (record: number) => Buffer.from(`${record}`),
     decode: (value: Uint8Array) => Number(Buffer.from(value).toString()),
   };
   const own = { machine: () => new Count(), values };
-  const drawn = fc.sample(plans(fc, { kinds: ["partition", "crash"] }), 40);
+  const drawn = await fc.sample(plans(fc, { kinds: ["partition", "crash"] }), { numRuns: 40 });
   expect(drawn.some((each) => runPlan(each, [], own).machine?.restores)).toBe(true);
 });
 

@@ -61,9 +61,9 @@ const violationIn = (text: string) =>
 
 const PROPERTY = (check: string) => `
 import { assertPlan, plans, runPlan } from "./dist/sim/sim.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 const faults = plans(fc, { kinds: ["partition", "crash"] });
-fc.assert(fc.property(faults, ${check}), { numRuns: 10, seed: 1, endOnFailure: true });`;
+await fc.assert(fc.property(faults, ${check}), { numRuns: 10, seed: 1, endOnFailure: true });`;
 
 function runProperty(check: string, hangSeconds = "") {
   writeFileSync(path.join(folder, "property.mjs"), PROPERTY(check));

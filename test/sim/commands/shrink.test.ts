@@ -1,6 +1,6 @@
 // Shrinking as a pure function, with made-up failures instead of simulated runs.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { decodePlan, type Plan, type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
 import { encodeBriefly } from "../../../sim/plan/plan-draft.ts";
@@ -90,8 +90,8 @@ function smallPlan(draft: Partial<PlanDraft>): Plan {
 }
 
 describe("a shrunk plan", () => {
-  test("still fails", () => {
-    fc.assert(
+  test("still fails", async () => {
+    await fc.assert(
       fc.property(failures, ({ plan, fails }) => {
         expect(fails(shrink(plan, fails, ENOUGH).plan)).not.toBeNull();
       }),
@@ -99,8 +99,8 @@ describe("a shrunk plan", () => {
     );
   });
 
-  test("passes if any one of its operations or faults is removed", () => {
-    fc.assert(
+  test("passes if any one of its operations or faults is removed", async () => {
+    await fc.assert(
       fc.property(failures, ({ plan, fails }) => {
         const { plan: small, isMinimal } = shrink(plan, fails, ENOUGH);
         expect(isMinimal).toBe(true);
@@ -113,8 +113,8 @@ describe("a shrunk plan", () => {
     );
   });
 
-  test("is never larger in any respect than the original plan, nor is any that was tried", () => {
-    fc.assert(
+  test("is never larger in any respect than the original plan, nor is any that was tried", async () => {
+    await fc.assert(
       fc.property(failures, ({ plan, fails }) => {
         const most = weightsOf(plan);
         shrink(
@@ -131,8 +131,8 @@ describe("a shrunk plan", () => {
     );
   });
 
-  test("is always the same for the same plan and failure", () => {
-    fc.assert(
+  test("is always the same for the same plan and failure", async () => {
+    await fc.assert(
       fc.property(failures, fc.integer({ min: 1, max: 300 }), ({ plan, fails }, runsMax) => {
         const budget = { ...ENOUGH, runsMax };
         expect(shrink(plan, fails, budget)).toEqual(shrink(plan, fails, budget));
@@ -141,8 +141,8 @@ describe("a shrunk plan", () => {
     );
   });
 
-  test("has no more records, repetitions, nodes or faults than the failure needs", () => {
-    fc.assert(
+  test("has no more records, repetitions, nodes or faults than the failure needs", async () => {
+    await fc.assert(
       fc.property(plans, fc.integer({ min: 1, max: 20 }), (plan, times) => {
         const fails: StillFails = ({ operations, nodes }) =>
           nodes >= 3 && operations.some((row) => row.kind === "append" && row.times >= times)
@@ -230,8 +230,8 @@ describe("shrinking", () => {
     expect(shrink(plan, () => null, ENOUGH)).toEqual({ plan, runs: 1, isMinimal: false });
   });
 
-  test("tries no plan twice, and none without need", () => {
-    fc.assert(
+  test("tries no plan twice, and none without need", async () => {
+    await fc.assert(
       fc.property(failures, ({ plan, fails }) => {
         const tried = new Set<string>();
         const { runs } = shrink(
@@ -250,8 +250,8 @@ describe("shrinking", () => {
     );
   });
 
-  test("stops at its limit with the smallest plan so far, which fails", () => {
-    fc.assert(
+  test("stops at its limit with the smallest plan so far, which fails", async () => {
+    await fc.assert(
       fc.property(failures, fc.integer({ min: 1, max: 60 }), ({ plan, fails }, runsMax) => {
         const { plan: small, runs } = shrink(plan, fails, { ...ENOUGH, runsMax });
         expect(runs).toBeLessThanOrEqual(runsMax);
@@ -267,8 +267,8 @@ describe("shrinking", () => {
     });
   });
 
-  test("creates only valid plans", () => {
-    fc.assert(
+  test("creates only valid plans", async () => {
+    await fc.assert(
       fc.property(failures, ({ plan, fails }) => {
         shrink(
           plan,
@@ -285,8 +285,8 @@ describe("shrinking", () => {
 });
 
 describe("a plan in its shortest form", () => {
-  test("is decoded as the same plan, whatever was left out", () => {
-    fc.assert(
+  test("is decoded as the same plan, whatever was left out", async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         expect(decodePlan(encodeBriefly(plan))).toEqual(plan);
       }),

@@ -1,7 +1,7 @@
 // Plans as a fast-check arbitrary: drawn from seeds, shrunk as by the simulator, and distinguished
 // from other values.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { shrink } from "../../../sim/shrink/shrink.ts";
 import {
@@ -12,6 +12,7 @@ import {
   runPlan,
   type StateMachine,
 } from "../../../sim/sim.ts";
+import { runDetails } from "../../run-details.ts";
 
 const UNBOUNDED = { runsMax: Number.POSITIVE_INFINITY, isOver: () => false };
 
@@ -21,22 +22,23 @@ function isBad({ mishaps, nodes }: Plan): boolean {
 }
 
 function findBad(seed: number) {
-  return fc.check(
+  return runDetails(
     fc.property(plans(fc), (plan) => !isBad(plan)),
     { seed, numRuns: 200 },
   );
 }
 
 describe("plans() of fast-check", () => {
-  test("are drawn from seeds, and equal seeds give equal plans", () => {
-    const drawn = fc.sample(plans(fc), { seed: 7, numRuns: 5 });
-    expect(drawn).toEqual(fc.sample(plans(fc), { seed: 7, numRuns: 5 }));
+  test("are drawn from seeds, and equal seeds give equal plans", async () => {
+    const drawn = await fc.sample(plans(fc), { seed: 7, numRuns: 5 });
+    expect(drawn).toEqual(await fc.sample(plans(fc), { seed: 7, numRuns: 5 }));
     expect(new Set(drawn.map(({ seed }) => seed)).size).toBe(5);
-    for (const { mishaps } of fc.sample(plans(fc, "calm"), 3)) expect(mishaps).toEqual([]);
+    for (const { mishaps } of await fc.sample(plans(fc, "calm"), { numRuns: 3 }))
+      expect(mishaps).toEqual([]);
   });
 
-  test("shrink to the result of the simulator's own shrinking", () => {
-    const { failed, counterexample } = findBad(1);
+  test("shrink to the result of the simulator's own shrinking", async () => {
+    const { failed, counterexample } = await findBad(1);
     expect(failed).toBe(true);
     const smallest = counterexample?.[0] as Plan;
     expect(isBad(smallest)).toBe(true);
@@ -48,32 +50,32 @@ describe("plans() of fast-check", () => {
     expect(again.isMinimal).toBe(true);
   });
 
-  test("shrink along the same path when fast-check replays it", () => {
-    const { counterexample, counterexamplePath: path, seed } = findBad(1);
+  test("shrink along the same path when fast-check replays it", async () => {
+    const { counterexample, counterexamplePath: path, seed } = await findBad(1);
     const property = fc.property(plans(fc), (plan) => !isBad(plan));
-    const replayed = fc.check(property, { seed, path: path ?? "", endOnFailure: true });
+    const replayed = await runDetails(property, { seed, path: path ?? "", endOnFailure: true });
     expect(replayed.counterexample?.[0]).toEqual(counterexample?.[0]);
   });
 
-  test("shrink together with other arbitraries", () => {
+  test("shrink together with other arbitraries", async () => {
     const property = fc.property(plans(fc), fc.nat(1000), (plan, number) => {
       return !(isBad(plan) && number > 20);
     });
-    const { counterexample } = fc.check(property, { seed: 3, numRuns: 500 });
+    const { counterexample } = await runDetails(property, { seed: 3, numRuns: 500 });
     expect(counterexample?.[1]).toBe(21);
     expect(counterexample?.[0].mishaps).toHaveLength(2);
   });
 
-  test("are printed as a file that the simulator runs", () => {
-    const details = findBad(1);
+  test("are printed as a file that the simulator runs", async () => {
+    const details = await findBad(1);
     const shown = fc.stringify(details.counterexample?.[0]);
     expect({ ...decodePlan(shown), why: [] }).toEqual(details.counterexample?.[0]);
     expect(shown).toContain("runPlan(decodePlan(text), [], own)");
   });
 
-  test("shrink a plan that was given as an example, and nothing that is not a plan", () => {
+  test("shrink a plan that was given as an example, and nothing that is not a plan", async () => {
     const arbitrary = plans(fc);
-    const [plan] = fc.sample(arbitrary, { seed: 7, numRuns: 1 });
+    const [plan] = await fc.sample(arbitrary, { seed: 7, numRuns: 1 });
     expect(arbitrary.canShrinkWithoutContext(plan)).toBe(true);
     expect(arbitrary.canShrinkWithoutContext({ nodes: 3 })).toBe(false);
     expect(() => decodePlan("{}")).toThrow(BadPlan);
@@ -81,7 +83,7 @@ describe("plans() of fast-check", () => {
 
   test("find what a machine forgets, and the smallest plan that shows it", {
     timeout: 240_000,
-  }, () => {
+  }, async () => {
     class Forgetful implements StateMachine {
       count = 0;
       endOffset = 0;
@@ -109,7 +111,7 @@ describe("plans() of fast-check", () => {
       return runPlan(plan, [], own).violation?.property !== "counts-all";
     });
     const bounds = { numRuns: 20, seed: 1 };
-    const { failed, counterexample } = fc.check(property, bounds);
+    const { failed, counterexample } = await runDetails(property, bounds);
     expect(failed).toBe(true);
     const plan = counterexample?.[0] as Plan;
     expect(plan.operations.length + plan.mishaps.length).toBeLessThanOrEqual(15);

@@ -1,15 +1,15 @@
 // The order of events: by time, and at the same time in the order in which they were added.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { EventQueue } from "../../../sim/world/event-queue.ts";
 import { Timeline } from "../../../sim/world/timeline.ts";
 
 describe("the event queue", () => {
-  test("returns events by time and sequence, whatever was added and removed in between", () => {
+  test("returns events by time and sequence, whatever was added and removed in between", async () => {
     const steps = fc.array(fc.oneof(fc.nat({ max: 20 }), fc.constant("take" as const)));
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (drawn) => {
         const queue = new EventQueue();
         const model: { instant: number; sequence: number }[] = [];

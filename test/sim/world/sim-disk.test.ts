@@ -2,7 +2,7 @@
 // power loss keeps what was synced and any part of the rest. test/adapters/contract has the tests without
 // crashes.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../../sim/checks/disk/scanned-store.ts";
 import { NODE_FILES } from "../../../sim/cluster/node-files.ts";
@@ -132,7 +132,7 @@ describe("a crash of the process", () => {
 });
 
 describe("a power loss", () => {
-  test("keeps all that was synced, in every case", () => {
+  test("keeps all that was synced, in every case", async () => {
     const orders = fc.array(
       fc.record({
         file: fc.constantFrom("a", "b"),
@@ -142,7 +142,7 @@ describe("a power loss", () => {
       }),
       { maxLength: 12 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(orders, fc.nat(), (drawn, seed) => {
         const bench = new Bench(String(seed));
         bench.perform(create("a"), create("b"), syncDir);

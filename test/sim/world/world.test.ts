@@ -1,7 +1,7 @@
 // The course of a run: faults happen when the plan says, and nodes that are down return. Every part
 // of a plan is a valid plan, so that a failing one can be shrunk.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import type { Computer, Observer } from "../../../sim/observe/observer.ts";
@@ -144,11 +144,11 @@ describe("a fault", () => {
 });
 
 describe("a plan", () => {
-  test("passes without any one of its faults and operations", () => {
+  test("passes without any one of its faults and operations", async () => {
     const plan = drawPlan("13");
     const some = <T>(items: readonly T[]) => fc.subarray([...items]);
     const parts = fc.record({ mishaps: some<PlannedFault>(plan.mishaps), bits: fc.nat() });
-    fc.assert(
+    await fc.assert(
       fc.property(parts, ({ mishaps, bits }) => {
         const operations = plan.operations.filter((_, at) => ((bits >> (at % 24)) & 1) === 1);
         const report = runPlan({ ...plan, mishaps, operations });

@@ -4,9 +4,8 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
-
 import { gossipCounter } from "../../../examples/protocols/gossip-counter.ts";
 import { lease } from "../../../examples/protocols/lease.ts";
 import { twoPhaseCommit } from "../../../examples/protocols/two-phase-commit.ts";
@@ -15,6 +14,7 @@ import { decodePlan } from "../../../sim/plan/plan.ts";
 import { plans } from "../../../sim/plan/plan-arbitrary.ts";
 import { drawProtocolPlan } from "../../../sim/tools/protocol/protocol-plan.ts";
 import { runProtocol } from "../../../sim/tools/protocol/protocol-run.ts";
+import { runDetails } from "../../run-details.ts";
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-protocols-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -61,13 +61,13 @@ describe.each(PROTOCOLS)("$name", ({ name, make, what }) => {
   });
 });
 
-test("fast-check draws plans for protocols, and shrinks them", () => {
+test("fast-check draws plans for protocols, and shrinks them", async () => {
   const protocol = gossipCounter(false);
   const draw = (seed: string) => drawProtocolPlan(seed, protocol.processes);
   const property = fc.property(plans(fc, draw), (plan) => {
     return runProtocol(protocol, plan).verdict === "pass";
   });
-  const { failed, counterexample } = fc.check(property, { seed: 1, numRuns: 50 });
+  const { failed, counterexample } = await runDetails(property, { seed: 1, numRuns: 50 });
   expect(failed).toBe(true);
   expect(counterexample?.[0].mishaps.length).toBeLessThan(5);
 });

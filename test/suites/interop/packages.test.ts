@@ -24,8 +24,9 @@ const TOOLS = [
   "typescript@5.9.3",
   "esbuild@0.28.2",
   "publint@0.3.25",
-  "@arethetypeswrong/cli@0.18.5",
-  "@types/node@20",
+  "@arethetypeswrong/cli@0.18.6",
+  "@types/node@26",
+  // The older major version of the peer range. All other tests use the newer one.
   "fast-check@4",
 ];
 const INSTALL = ["install", "--ignore-scripts", "--no-audit", "--no-fund"];
@@ -138,6 +139,21 @@ test("Jest loads the client, the test cluster and the simulator with its default
     }), 60_000);`,
   );
   expect(JSON.parse(await tool("jest", "--json")).numPassedTests).toBe(2);
+});
+
+test("fast-check 4 draws and shrinks both kinds of plans", async () => {
+  write(
+    "property.mjs",
+    `import { appPlans, plans } from "cairnlog/sim";
+    import fc from "fast-check";
+    const smallest = (drawn, holds) => fc.check(fc.property(drawn, holds), { seed: 1 }).counterexample[0];
+    const kinds = ["partition", "crash"];
+    // chain calls a method that only fast-check's own iterators have.
+    const chained = plans(fc, { kinds }).chain((plan) => fc.constant(plan));
+    console.log(smallest(chained, ({ mishaps }) => mishaps.length < 2).mishaps.length);
+    console.log(smallest(appPlans(fc, { kinds }), () => false).faults.length);`,
+  );
+  expect(await run(project, process.execPath, "property.mjs")).toBe("2\n0\n");
 });
 
 test.each([

@@ -1,7 +1,7 @@
 // Whatever paths between nodes are cut, both ways or one way, and whatever the network does
 // besides: all safety properties hold throughout, and the healed cluster answers everything.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe } from "vitest";
 import type { Target } from "../../../sim/plan/plan.ts";
 import { beginsAtMs, checkProperty, type FaultDraft, planWith, side } from "./plan-property.ts";

@@ -4,11 +4,12 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodePlan, type Plan, type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
 import { runPlan } from "../../../sim/run.ts";
 import { cases } from "../../effort.ts";
+import { runDetails } from "../../run-details.ts";
 
 export type OperationDraft = PlanDraft["operations"][number];
 export type FaultDraft = PlanDraft["mishaps"][number];
@@ -83,14 +84,14 @@ function operation(nodes: number): fc.Arbitrary<OperationDraft> {
 
 /** Tests that drawn plans pass. The first one that fails is shrunk and saved. */
 export function checkProperty(name: string, plans: fc.Arbitrary<Plan>): void {
-  test("no record is lost, repeated or reordered, and no request is stuck", () => {
+  test("no record is lost, repeated or reordered, and no request is stuck", async () => {
     let unknown = 0;
     const property = fc.property(plans, (plan) => {
       const { verdict } = runPlan(plan);
       if (verdict === "unknown") unknown++;
       return verdict === "pass" || verdict === "unknown";
     });
-    const { counterexample, seed, numRuns } = fc.check(property, { numRuns: cases(30) });
+    const { counterexample, seed, numRuns } = await runDetails(property, { numRuns: cases(30) });
     if (counterexample !== null) {
       const file = path.join(".cairn", "counterexamples", `${name}-${seed}.json`);
       mkdirSync(path.dirname(file), { recursive: true });

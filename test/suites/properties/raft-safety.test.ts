@@ -1,7 +1,7 @@
 // Random events in small clusters: messages are lost, repeated and reordered, servers crash, logs
 // are trimmed, members change. The safety properties hold after every event. Once the faults end,
 // every request is answered and all logs are equal.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { addUp, play, type Seen, type Setting, storyOf } from "../../../sim/fuzzers/raft/plans.ts";
 import { cases } from "../../effort.ts";
@@ -13,13 +13,13 @@ const plans = fc.array(fc.noBias(fc.nat(0x7fff_ffff)), {
 });
 
 /** Runs `numRuns` plans. A failing one is reported, but not shrunk, which would take too long. */
-function playMany(setting: Setting, seed: number, runs: number): Seen {
+async function playMany(setting: Setting, seed: number, runs: number): Promise<Seen> {
   const all: Seen[] = [];
   const numRuns = cases(runs);
   const property = fc.property(plans, (moves) => {
     all.push(play(setting, moves));
   });
-  fc.assert(property, { seed, numRuns, endOnFailure: true });
+  await fc.assert(property, { seed, numRuns, endOnFailure: true });
   const seen = addUp(all);
   // A run without events would prove nothing.
   expect(seen.committed).toBeGreaterThan(numRuns);
@@ -34,22 +34,28 @@ test.each([
   [3, 0, 100],
   [3, 1, 25],
   [5, 0, 75],
-])("a cluster of %i voters and %i learners stays safe and recovers", (voters, learners, runs) => {
-  const seen = playMany({ voters, learners }, 20_261_120 + voters, runs);
-  if (voters >= 3) expect(seen.truncations).toBeGreaterThan(0);
-});
+])(
+  "a cluster of %i voters and %i learners stays safe and recovers",
+  async (voters, learners, runs) => {
+    const seen = await playMany({ voters, learners }, 20_261_120 + voters, runs);
+    if (voters >= 3) expect(seen.truncations).toBeGreaterThan(0);
+  },
+);
 
 test.each([
   [1, 2, 25],
   [3, 2, 75],
   [3, 4, 50],
-])("a cluster of %i voters stays safe while %i others come and go", (voters, joiners, runs) => {
-  const seen = playMany({ voters, joiners }, 20_261_121 + voters + joiners, runs);
-  expect(seen.memberships).toBeGreaterThan(runs);
-  expect(seen.joint).toBeGreaterThan(runs / 4);
-  expect(seen.installs).toBeGreaterThan(runs / 20);
-  expect(seen.transfers).toBeGreaterThan(0);
-});
+])(
+  "a cluster of %i voters stays safe while %i others come and go",
+  async (voters, joiners, runs) => {
+    const seen = await playMany({ voters, joiners }, 20_261_121 + voters + joiners, runs);
+    expect(seen.memberships).toBeGreaterThan(runs);
+    expect(seen.joint).toBeGreaterThan(runs / 4);
+    expect(seen.installs).toBeGreaterThan(runs / 20);
+    expect(seen.transfers).toBeGreaterThan(0);
+  },
+);
 
 test.each([
   [3, 0, 50],
@@ -57,8 +63,8 @@ test.each([
   [5, 0, 25],
 ])(
   "messages that arrive again terms later do no harm with %i voters and %i others",
-  (voters, joiners, runs) => {
-    playMany({ voters, joiners, repeats: true }, 20_261_218 + voters + joiners, runs);
+  async (voters, joiners, runs) => {
+    await playMany({ voters, joiners, repeats: true }, 20_261_218 + voters + joiners, runs);
   },
 );
 
@@ -68,8 +74,8 @@ test.each([
   [5, 0, 15],
 ])(
   "reads see everything committed while processes of %i voters and %i others stand still",
-  (voters, joiners, runs) => {
-    playMany({ voters, joiners, pauses: true }, 20_261_219 + voters + joiners, runs);
+  async (voters, joiners, runs) => {
+    await playMany({ voters, joiners, pauses: true }, 20_261_219 + voters + joiners, runs);
   },
 );
 
@@ -77,11 +83,14 @@ test.each([
   [3, 0, 50],
   [3, 2, 50],
   [5, 0, 25],
-])("invalid messages change nothing with %i voters and %i others", (voters, joiners, runs) => {
-  const setting = { voters, joiners, badInput: true };
-  const seen = playMany(setting, 20_261_122 + voters + joiners, runs);
-  expect(seen.dropped).toBeGreaterThan(runs * 20);
-});
+])(
+  "invalid messages change nothing with %i voters and %i others",
+  async (voters, joiners, runs) => {
+    const setting = { voters, joiners, badInput: true };
+    const seen = await playMany(setting, 20_261_122 + voters + joiners, runs);
+    expect(seen.dropped).toBeGreaterThan(runs * 20);
+  },
+);
 
 test.each([
   [3, 0, 50],
@@ -89,8 +98,8 @@ test.each([
   [5, 0, 25],
 ])(
   "a cluster of %i voters and %i others stays safe while disks hang, and recovers",
-  (voters, joiners, runs) => {
-    const seen = playMany({ voters, joiners, hungDisks: true }, 20_261_123 + voters, runs);
+  async (voters, joiners, runs) => {
+    const seen = await playMany({ voters, joiners, hungDisks: true }, 20_261_123 + voters, runs);
     expect(seen.gaveWay).toBeGreaterThan(runs / 3);
   },
 );
@@ -101,8 +110,8 @@ test.each([
   [5, 0, 75],
 ])(
   "a cluster of %i voters and %i learners stays safe while logs lose entries, and recovers",
-  (voters, learners, runs) => {
-    const seen = playMany({ voters, learners, losses: true }, 20_261_124 + voters, runs);
+  async (voters, learners, runs) => {
+    const seen = await playMany({ voters, learners, losses: true }, 20_261_124 + voters, runs);
     expect(seen.losses).toBeGreaterThan(runs);
     expect(seen.recoveries).toBeGreaterThan(runs / 2);
     expect(seen.installs).toBeGreaterThan(runs / 20);
@@ -114,8 +123,8 @@ test.each([
   [3, 4, 20],
 ])(
   "a cluster of %i voters stays safe while %i others are added and removed and logs lose entries",
-  (voters, joiners, runs) => {
-    const seen = playMany({ voters, joiners, losses: true }, 20_261_125 + joiners, runs);
+  async (voters, joiners, runs) => {
+    const seen = await playMany({ voters, joiners, losses: true }, 20_261_125 + joiners, runs);
     expect(seen.memberships).toBeGreaterThan(runs);
     expect(seen.losses).toBeGreaterThan(runs);
     expect(seen.recoveries).toBeGreaterThan(runs / 4);
@@ -123,12 +132,12 @@ test.each([
   },
 );
 
-test("a cluster gives equal outputs for equal events, byte by byte", () => {
+test("a cluster gives equal outputs for equal events, byte by byte", async () => {
   const setting = { voters: 3, joiners: 2 };
   const property = fc.property(plans, (moves) => {
     const story = storyOf(setting, moves);
     expect(story.split("\n").length).toBeGreaterThan(500);
     expect(storyOf(setting, moves)).toBe(story);
   });
-  fc.assert(property, { seed: 6, numRuns: cases(5), endOnFailure: true });
+  await fc.assert(property, { seed: 6, numRuns: cases(5), endOnFailure: true });
 });

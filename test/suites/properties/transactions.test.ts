@@ -1,7 +1,7 @@
 // The transactions of the state against a model that keeps every record with its transaction, and
 // finds everything by searching. Commits lag, tails are truncated, and checkpoints are restored.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import {
   type LogIndex,
@@ -314,7 +314,7 @@ class Run extends Log {
   }
 }
 
-test("readers see what the model says, and lists and trims empty the aborted index", () => {
+test("readers see what the model says, and lists and trims empty the aborted index", async () => {
   let aborted = 0;
   const property = fc.property(fc.array(STEP, { maxLength: 120, size: "max" }), (steps) => {
     const run = new Run();
@@ -327,7 +327,7 @@ test("readers see what the model says, and lists and trims empty the aborted ind
     run.trim(t, t.entries.length);
     expect(run.state.topics.ranges.abortedCount).toBe(0);
   });
-  fc.assert(property, { numRuns: 150 });
+  await fc.assert(property, { numRuns: 150 });
   expect(aborted).toBeGreaterThan(0);
 }, 60_000);
 

@@ -1,6 +1,6 @@
 // Compaction: the latest record of each key stays at its offset, replaced ones go, and a crash at
 // any operation leaves a log that says the same to a reader.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
@@ -157,8 +157,8 @@ function expected(entries: readonly Entry[], partition: number, sealedTo: number
 const sealedEnd = (driver: LogDriver) => driver.boundaries.at(-1)?.index ?? 0;
 
 describe("compaction", () => {
-  test("keeps exactly the latest record of each key, and what a reader needs", () => {
-    fc.assert(
+  test("keeps exactly the latest record of each key, and what a reader needs", async () => {
+    await fc.assert(
       fc.property(
         fc.array(update, { minLength: 1, maxLength: 80, size: "max" }),
         fc.nat(80),

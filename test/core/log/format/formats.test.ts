@@ -1,6 +1,6 @@
 // Golden images of every file of a data directory: any change of a format shows here. After an
 // intended change, regenerate them with `npx vitest run test/core/log -u` and review them.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { InvariantViolation } from "../../../../src/core/base/assert.ts";
@@ -62,9 +62,9 @@ describe("the manifest", () => {
     await expect(hexDump(encodeManifest(manifest))).toMatchFileSnapshot(golden("manifest"));
   });
 
-  test("reads back with any node name and with or without a clean stop", () => {
+  test("reads back with any node name and with or without a clean stop", async () => {
     const names = fc.string({ minLength: 1, maxLength: 60, unit: "grapheme" });
-    fc.assert(
+    await fc.assert(
       fc.property(names, fc.boolean(), (name, clean) => {
         const identity = { ...IDENTITY, nodeName: name as NodeId };
         const written = { identity, cleanStop: clean ? manifest.cleanStop : null };
@@ -240,9 +240,9 @@ describe("the index", () => {
     expect([table.relativeOffset(99), table.position(99)]).toEqual([297, 99_512]);
   });
 
-  test("finds the last slot at or before an offset, as a linear search does", () => {
+  test("finds the last slot at or before an offset, as a linear search does", async () => {
     const steps = fc.array(fc.nat({ max: 3 }), { minLength: 1, maxLength: 50 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.nat({ max: 160 }), fc.nat({ max: 55 }), (counts, offset, end) => {
         const table = new IndexTable();
         const offsets: number[] = [];

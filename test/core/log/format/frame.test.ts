@@ -1,5 +1,5 @@
 // The bytes of a frame: one golden image, encoding and decoding, and damaged frames.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { InvariantViolation } from "../../../../src/core/base/assert.ts";
@@ -139,8 +139,8 @@ describe("a sealed frame", () => {
 });
 
 describe("decodeFrame", () => {
-  test("reads back every head and body that can be sealed, anywhere in a buffer", () => {
-    fc.assert(
+  test("reads back every head and body that can be sealed, anywhere in a buffer", async () => {
+    await fc.assert(
       fc.property(
         sealed,
         fc.nat({ max: 40 }),
@@ -158,8 +158,8 @@ describe("decodeFrame", () => {
     );
   });
 
-  test("asks for more while the frame is incomplete, and never for less than it needs", () => {
-    fc.assert(
+  test("asks for more while the frame is incomplete, and never for less than it needs", async () => {
+    await fc.assert(
       fc.property(sealed, fc.nat(), ({ frame }, cut) => {
         const held = cut % frame.length;
         const decoded = decodeFrame(frame.subarray(0, held), 0, FRAME_LIMITS);
@@ -169,8 +169,8 @@ describe("decodeFrame", () => {
     );
   });
 
-  test("never accepts a frame with one changed byte", () => {
-    fc.assert(
+  test("never accepts a frame with one changed byte", async () => {
+    await fc.assert(
       fc.property(
         sealed,
         fc.nat(),
@@ -185,8 +185,8 @@ describe("decodeFrame", () => {
     );
   });
 
-  test("accepts no random bytes as a frame, and never throws", () => {
-    fc.assert(
+  test("accepts no random bytes as a frame, and never throws", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat({ max: 300 }), (bytes, at) => {
         expect(["incomplete", "malformed"]).toContain(decodeFrame(bytes, at, FRAME_LIMITS).kind);
       }),

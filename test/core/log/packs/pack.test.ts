@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { findBrokenBound, findDifference } from "../../../../sim/checks/answers/joined-batches.ts";
 import { SIM_PACKING } from "../../../../sim/clients/sim-packing.ts";
@@ -80,9 +80,9 @@ const odd = fc.oneof(
 const several = <Item>(item: fc.Arbitrary<Item>) => fc.array(item, { minLength: 4, maxLength: 30 });
 
 describe("a pack", () => {
-  test("gives any frames back, byte for byte", () => {
+  test("gives any frames back, byte for byte", async () => {
     const batches = several(fc.oneof({ arbitrary: usual, weight: 12 }, odd));
-    fc.assert(
+    await fc.assert(
       fc.property(batches, fc.boolean(), (all, compressesRecords) => {
         const entries = entriesOf(all);
         const pack = packOf(entries, { compressesRecords });
@@ -132,12 +132,12 @@ describe("a pack", () => {
     expect(correctedPack(file.with(30, (file[30] as number) ^ 3), SALT)).toBeNull();
   });
 
-  test("that is malformed behind a good checksum is refused, or gives frames of its length", () => {
+  test("that is malformed behind a good checksum is refused, or gives frames of its length", async () => {
     const packs = [events(6), [...events(5), ofCairn(eventOf(0))]].flatMap((batches) =>
       [true, false].map((compressesRecords) => packOf(entriesOf(batches), { compressesRecords })),
     ) as Uint8Array[];
     const edits = fc.array(fc.tuple(fc.nat(700), fc.nat(255)), { minLength: 1, maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...packs), edits, (original, all) => {
         const pack = original.slice();
         for (const [at, byte] of all) pack[12 + (at % (pack.length - 12))] = byte;
@@ -151,8 +151,8 @@ describe("a pack", () => {
 });
 
 describe("a ready batch", () => {
-  test("has the records of its entries in both formats, within the bounds of joined batches", () => {
-    fc.assert(
+  test("has the records of its entries in both formats, within the bounds of joined batches", async () => {
+    await fc.assert(
       fc.property(
         several(usual),
         fc.constantFrom("kafka", "cairn"),
@@ -165,7 +165,7 @@ describe("a ready batch", () => {
     );
   });
 
-  test("gives the client the same records as stored as its entries do", () => {
+  test("gives the client the same records as stored as its entries do", async () => {
     const recordsOf = (batches: ReadBatch[]) => {
       const records: LogRecord[] = [];
       for (const batch of batches)
@@ -176,7 +176,7 @@ describe("a ready batch", () => {
       });
     };
     const codecs = new Set<number>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(several(usual), fc.constant(events(40))), (all) => {
         const entries = entriesOf(all);
         const stored = served(entries, "stored", false) as JoinedBatch;
@@ -251,11 +251,11 @@ describe.each([
   });
 });
 
-test("the simulator's gzip is read by zlib and by itself", () => {
+test("the simulator's gzip is read by zlib and by itself", async () => {
   const pieces = fc.array(fc.tuple(fc.uint8Array({ maxLength: 40 }), fc.nat(300)), {
     maxLength: 12,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(pieces, (all) => {
       const plain = concat(all.flatMap(([piece, times]) => new Array(times).fill(piece)));
       const gzip = SIM_PACKING.pack(plain);

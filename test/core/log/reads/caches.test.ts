@@ -1,6 +1,6 @@
 // The read path's cache, and the search by id that begins in the page of the last one.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { BlockCache, type BlockFile, Cache } from "../../../../src/core/log/reads/caches.ts";
 import { FileTable, findById, itemsOf } from "../../../../src/core/log/reads/tables.ts";
@@ -15,11 +15,11 @@ test("a cache keeps its size, and a value that is in use", () => {
   expect(keys.filter((key) => cache.get(key) === key)).toEqual([10, 97, 98, 99]);
 });
 
-test("a search by id finds exactly the items of a table, whatever was searched before", () => {
+test("a search by id finds exactly the items of a table, whatever was searched before", async () => {
   const id = fc.nat(40);
   const decode = (view: DataView, at: number) => ({ id: view.getUint8(at) });
   const layout = { headerBytes: 0, slotBytes: 1, blockSlots: 3, decode };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(id, { maxLength: 35, size: "max" }), fc.array(id), (ids, wanted) => {
       const { buffer } = Uint8Array.from(ids).sort();
       const table = new FileTable(layout, 0, ids.length, function* (block) {

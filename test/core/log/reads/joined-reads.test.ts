@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { findBrokenBound, findDifference } from "../../../../sim/checks/answers/joined-batches.ts";
 import { SIM_PACKING } from "../../../../sim/clients/sim-packing.ts";
@@ -158,7 +158,7 @@ const usual = (count: number) =>
   Array.from({ length: count }, (_, nth) => (nth % 2 ? ofKafka : ofCairn)([record()]));
 
 describe("joined reads", () => {
-  it("give both kinds of client the same records as the entries", () => {
+  it("give both kinds of client the same records as the entries", async () => {
     const bytes = fc.oneof(
       fc.constantFrom(null, EMPTY),
       fc.uint8Array({ maxLength: 140, size: "max" }),
@@ -175,7 +175,7 @@ describe("joined reads", () => {
     const batch = fc
       .tuple(fc.constantFrom(ofKafka, ofCairn), records, fc.constantFrom(0, 1, 3, 4, 7, 103))
       .map(([encode, some, gap]) => ({ ...encode(some), gap }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(batch, { minLength: 4 }), (all) => {
         expect(joinAs("cairn", all)).toEqual([all.length]);
         // Kafka's format has a time delta for each record, so these times end its batches.

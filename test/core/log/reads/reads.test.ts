@@ -1,7 +1,7 @@
 // Reads during appends, truncations and rolls, with a small cache and the disk's progress in any
 // order. A read returns a range of the log as it was at some moment between request and result;
 // never a mixture, and never unverified bytes.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LogIndex, Offset } from "../../../../src/core/base/ids.ts";
 import {
@@ -178,8 +178,8 @@ function isAnswer(
 describe("a read", () => {
   test.each([0, 500, 1_000_000])(
     "with a cache of %i bytes answers as of one moment, whatever happens meanwhile",
-    (cacheBytesMax) => {
-      fc.assert(
+    async (cacheBytesMax) => {
+      await fc.assert(
         fc.property(commands, (list) => {
           const scene = new Scene(cacheBytesMax);
           for (const command of list) scene.take(command);

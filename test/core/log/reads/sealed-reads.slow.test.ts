@@ -1,6 +1,6 @@
 // Reads of sealed segments, whose indexes are only in their files: by index, offset, log time and
 // from the end; how many disk reads they take; and index files with any content.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LogIndex, Offset, WallMs } from "../../../../src/core/base/ids.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
@@ -225,8 +225,8 @@ describe("a read of large entries in a sealed segment", () => {
     }
   });
 
-  test("finds them even if the index file has a wrong end", () => {
-    fc.assert(
+  test("finds them even if the index file has a wrong end", async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.constantFrom(1, 30_000, 100_000), (seed, bytesMax) => {
         const prng = new Prng(seed);
         const driver = reopened(image, LARGE);
@@ -258,8 +258,8 @@ describe("an index file of a sealed segment with any content", () => {
     driver.disk.performNext(file);
   }
 
-  test("causes no wrong answer: it is rebuilt from the store", () => {
-    fc.assert(
+  test("causes no wrong answer: it is rebuilt from the store", async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.nat({ max: 89 }), fc.boolean(), (seed, at, byOffset) => {
         const prng = new Prng(seed);
         const driver = reopened(image, SMALL);

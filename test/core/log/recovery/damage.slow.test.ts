@@ -4,7 +4,7 @@
 // it reads damage in a sealed segment. No read ever returns a wrong record.
 // The one exception is the end of the last segment, where the evidence of a loss is lost with it.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../../../sim/checks/disk/scanned-store.ts";
 
@@ -305,8 +305,8 @@ describe.each(TRUTHS)("a directory that was %s", (_, truth) => {
     expect(truth.provenIndex).toBeGreaterThan(10);
   });
 
-  test("with a wrong byte anywhere opens with what was acknowledged, or is refused, unchanged", () => {
-    fc.assert(
+  test("with a wrong byte anywhere opens with what was acknowledged, or is refused, unchanged", async () => {
+    await fc.assert(
       fc.property(mishaps, (fault) => {
         const spoiled = spoil(truth.image, fault);
         const driver = reopened(spoiled.image, SMALL);
@@ -348,11 +348,11 @@ function rotten({ image, entries }: Truth): Spoiled & { readonly index: number }
 }
 
 describe.each(TRUTHS.slice(0, 3))("a directory that was %s and may recover", (_, truth) => {
-  test("with a wrong byte anywhere keeps what is before the loss and records the loss, or is refused", () => {
+  test("with a wrong byte anywhere keeps what is before the loss and records the loss, or is refused", async () => {
     let cut = 0;
     // Without the catalogue more is found on opening, and not by whoever reads it first.
     const image = new Map([...truth.image].filter(([file]) => file !== CATALOGUE_FILE));
-    fc.assert(
+    await fc.assert(
       fc.property(mishaps, (fault) => {
         const spoiled = spoil(image, fault);
         const strict = reopened(spoiled.image, SMALL);
@@ -520,8 +520,8 @@ describe.each(TRUTHS.slice(0, 3))("an open log in a directory that was %s", (_, 
     maxLength: 6,
   });
 
-  test("whose files become corrupt meanwhile serves no wrong record, whichever way it is read", () => {
-    fc.assert(
+  test("whose files become corrupt meanwhile serves no wrong record, whichever way it is read", async () => {
+    await fc.assert(
       fc.property(mishaps, reads, (fault, asked) => {
         const driver = reopened(truth.image, SMALL);
         const { image, touched } = spoil(driver.disk.killImage(), fault);

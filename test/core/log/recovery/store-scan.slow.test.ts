@@ -2,7 +2,7 @@
 // entry that is known to be durable is cut silently, and a torn last group never keeps a node from
 // starting.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../../../sim/checks/disk/scanned-store.ts";
 import { concat, type FrozenBytes, freeze } from "../../../../src/core/base/encoding/bytes.ts";
@@ -129,8 +129,8 @@ describe.each([
   ["a store that ends with its last frame", BUILT],
   ["a store with zeros written ahead", PREALLOCATED],
 ])("%s", (_, built) => {
-  test("with a wrong byte anywhere never serves a wrong record, nor forgets a proven one", () => {
-    fc.assert(
+  test("with a wrong byte anywhere never serves a wrong record, nor forgets a proven one", async () => {
+    await fc.assert(
       fc.property(mishaps, ([kind, a, b]) => {
         const fault = spoil(built.store, kind, a, b);
         const driver = openSpoiled(built, fault.bytes);
@@ -148,10 +148,10 @@ describe.each([
     );
   });
 
-  test("cut anywhere in its last group opens with all groups before", () => {
+  test("cut anywhere in its last group opens with all groups before", async () => {
     const last = built.markers.at(-1);
     const start = last?.position ?? 0;
-    fc.assert(
+    await fc.assert(
       fc.property(mishaps, ([kind, a, b]) => {
         if (kind === "double" || kind === "overwrite") return;
         const place = start + (a % (built.end - start));

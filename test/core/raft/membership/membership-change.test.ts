@@ -1,5 +1,5 @@
 // The steps from one membership to another: tables, and properties of every pair of memberships.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { mayFollow } from "../../../../sim/fuzzers/raft/oracle.ts";
 import {
@@ -35,7 +35,7 @@ function wayTo(from: Membership, to: { voters: string[]; learners: string[] }): 
 }
 
 describe("a change from any membership to any other", () => {
-  test("ends in the requested one, by steps that keep every rule", () => {
+  test("ends in the requested one, by steps that keep every rule", async () => {
     const property = fc.property(sets, sets, (from, to) => {
       const start = simple(from.voters, from.learners);
       const way = wayTo(start, to);
@@ -47,10 +47,10 @@ describe("a change from any membership to any other", () => {
         before = step;
       }
     });
-    fc.assert(property, { seed: 11, numRuns: cases(2000) });
+    await fc.assert(property, { seed: 11, numRuns: cases(2000) });
   });
 
-  test("has the same result in one request as voter by voter", () => {
+  test("has the same result in one request as voter by voter", async () => {
     const property = fc.property(sets, sets, (from, to) => {
       let step = simple(from.voters, from.learners);
       const present = new Set(from.voters);
@@ -65,10 +65,10 @@ describe("a change from any membership to any other", () => {
       }
       expect(wayTo(step, to).at(-1)).toEqual(simple(to.voters, to.learners));
     });
-    fc.assert(property, { seed: 12, numRuns: cases(1000) });
+    await fc.assert(property, { seed: 12, numRuns: cases(1000) });
   });
 
-  test("never allows two majorities to decide independently", () => {
+  test("never allows two majorities to decide independently", async () => {
     const property = fc.property(sets, sets, fc.nat(63), (from, to, chosen) => {
       const start = simple(from.voters, from.learners);
       const side = NAMES.filter((_, at) => Math.floor(chosen / 2 ** at) % 2 === 1);
@@ -84,7 +84,7 @@ describe("a change from any membership to any other", () => {
         before = step;
       }
     });
-    fc.assert(property, { seed: 13, numRuns: cases(2000) });
+    await fc.assert(property, { seed: 13, numRuns: cases(2000) });
   });
 });
 
