@@ -30,6 +30,7 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the released commits are built from the history
+      - uses: ./.github/actions/compilers
       - run: bash .ci/run ${{ matrix.steps }}
 
   # The README's commands. Once this job has passed, remove continue-on-error and the README's "untested".

@@ -66,6 +66,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: ./.github/actions/compilers
       - run: npm ci
       - run: npm run mutants
       - run: npm run mutants -- --guarantees
@@ -91,8 +92,8 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the released commits are built from the history
+      - uses: ./.github/actions/compilers
       - run: npm ci
-      - run: scripts/ci-tools fetch
       - run: npm run test:deep
         env:
           CAIRN_REQUIRE_ALL: "1"
@@ -106,6 +107,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: ./.github/actions/compilers
       - run: npm ci
       - run: npm run test:real-time
         env:
@@ -137,15 +139,28 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the released charts come from the history
       - name: Install what the tests take from the system
-        run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd tini default-jdk-headless maven postgresql redis-server python3-pip
+        run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd tini postgresql redis-server
       - uses: actions/setup-go@v5
         with:
           go-version-file: test/suites/interop/kafka/drivers/franz/go.mod
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-java@v5
         with:
-          init-shell: none
+          distribution: temurin
+          java-version: 25
+      - name: Install Maven, which is newer than Debian's
+        run: |
+          curl -fsSL "https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/$MAVEN/apache-maven-$MAVEN-bin.tar.gz" | tar -xz -C /opt
+          echo "/opt/apache-maven-$MAVEN/bin" >> "$GITHUB_PATH"
+        env:
+          MAVEN: 3.10.3
+      - uses: ./.github/actions/compilers
+      # The builds of actions/setup-python need a newer C library than this container has.
+      - name: Install Python
+        run: |
+          micromamba create -y -q -p /opt/python -c conda-forge "python=$(cat .python-version)" pip
+          echo /opt/python/bin >> "$GITHUB_PATH"
       - run: npm ci
-      - run: scripts/ci-tools fetch && scripts/ci-tools conda
+      - run: scripts/ci-tools conda
       - name: Allow fresh clones of the checkout, which belongs to another user
         run: git config --global --add safe.directory '*'
       - run: npm run test:interop
@@ -178,6 +193,9 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nftables xfsprogs
       - run: npm ci
       - name: Run chaos, which must fail if a bug is planted, and pass otherwise
@@ -221,7 +239,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2
       - uses: actions/setup-go@v5
         with:
-          go-version: stable
+          go-version-file: test/suites/interop/kafka/drivers/franz/go.mod
       - run: npm ci
       - run: test/suites/interop/go-suites/run "$SUITE"
         env:

@@ -43,7 +43,7 @@ func connect(address string) v1.LogClient {
 	authorities := x509.NewCertPool()
 	authorities.AppendCertsFromPEM(authority)
 	config := &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: authorities}
-	connection, err := grpc.Dial(address, grpc.WithTransportCredentials(credentials.NewTLS(config)))
+	connection, err := grpc.NewClient(address, grpc.WithTransportCredentials(credentials.NewTLS(config)))
 	check(err)
 	return v1.NewLogClient(connection)
 }

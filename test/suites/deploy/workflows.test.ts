@@ -6,11 +6,11 @@ import { expect, test } from "vitest";
 import { parse } from "yaml";
 
 import { repository, useFolder } from "../e2e/program.ts";
-import { NODE_MAJORS } from "../interop/node-programs.ts";
 import { fetchTool, run } from "./tools.ts";
 
 const programs = fetchTool("conda");
 const cwd = useFolder();
+const NODE_MAJORS = ["26"];
 
 test.skipIf(programs === null)("actionlint finds no fault in the workflows", () => {
   expect(run(path.join(programs ?? "", "actionlint"), ["-no-color"], { cwd: repository })).toBe("");

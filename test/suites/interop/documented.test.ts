@@ -1,18 +1,19 @@
 // The Go and the Python program of docs/interfaces/rest-grpc.md: clients are generated as the page says,
-// by the compilers of Debian, and run against a development cluster.
+// and run against a development cluster.
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { fetchTool } from "../deploy/tools.ts";
 import { type Running, repository, start, useFolder, useProgram } from "../e2e/program.ts";
 
 useProgram();
 const page = readFileSync(path.join(repository, "docs/interfaces/rest-grpc.md"), "utf8");
 const folder = useFolder();
-const goModule = path.join(folder, "go", "src", "example");
-const tools = `eval "$('${repository}scripts/ci-tools' env)"`;
-const found = spawnSync("bash", ["-c", tools], { encoding: "utf8" });
+const goModule = path.join(folder, "go");
+const python = fetchTool("grpc", "python");
+const go = fetchTool("grpc", "go");
 let dev: Running;
 let address: string;
 
@@ -27,8 +28,13 @@ function commandOf(start: string): string {
 }
 
 function run(line: string, directory: string): string {
-  const { stdout, stderr, status } = spawnSync("bash", ["-c", `${tools}; ${line}`], {
+  const { stdout, stderr, status } = spawnSync("bash", ["-c", line], {
     cwd: directory,
+    env: {
+      ...process.env,
+      CGO_ENABLED: "0",
+      PATH: `${python}/bin:${go}/bin:${process.env["PATH"]}`,
+    },
     encoding: "utf8",
   });
   expect(stderr).toBe("");
@@ -36,10 +42,7 @@ function run(line: string, directory: string): string {
   return stdout;
 }
 
-const isExcused = found.status !== 0 && process.env["CAIRN_REQUIRE_ALL"] !== "1";
-if (isExcused) process.stderr.write(`documented.test.ts is not run: ${found.stderr}\n`);
-
-describe.skipIf(isExcused)("the page for other languages", () => {
+describe.skipIf(python === null || go === null)("the page for other languages", () => {
   beforeAll(async () => {
     dev = start(["dev"], { cwd: folder });
     [, address = ""] = await dev.says(/n1 (127\.0\.0\.1:\d+) /);
@@ -52,18 +55,19 @@ describe.skipIf(isExcused)("the page for other languages", () => {
 
   test("has a Python program that runs", () => {
     writeFileSync(path.join(folder, "example.py"), example("example.py"));
-    const plugin = '--plugin=protoc-gen-grpc_python="$(command -v grpc_python_plugin)"';
-    const generate = commandOf("python -m grpc_tools.protoc");
-    run(generate.replace("python -m grpc_tools.protoc", `"$CAIRN_PROTOC" ${plugin}`), folder);
-    const printed = run(`"$CAIRN_PYTHON" example.py ${address}`, folder);
+    run(commandOf("python -m grpc_tools.protoc"), folder);
+    const printed = run(`python example.py ${address}`, folder);
     expect(printed).toMatch(/^\d+ from Python\nTrue True\n$/);
   });
 
   test("has a Go program that runs", () => {
     mkdirSync(goModule, { recursive: true });
     writeFileSync(path.join(goModule, "main.go"), example("main.go"));
-    run(commandOf("protoc ").replace("protoc ", '"$CAIRN_PROTOC" '), goModule);
-    run(`export GOPATH="$GOPATH:${folder}/go"; go build -o '${folder}/example' .`, goModule);
+    for (const name of ["go.mod", "go.sum"])
+      copyFileSync(`${go}/${name}`, path.join(goModule, name));
+    // Python's tools contain protoc.
+    run(`python -m grpc_tools.${commandOf("protoc ")}`, goModule);
+    run(`go mod edit -module example && go build -o '${folder}/example' .`, goModule);
     expect(run(`./example ${address}`, folder)).toMatch(/^\d+ from Go\n$/);
   });
 });

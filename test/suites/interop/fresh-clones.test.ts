@@ -1,5 +1,5 @@
 // The README's four commands straight after `git clone`, and the package that a clone gives. The
-// combinations cover each Node.js, each npm, and machines with and without a C++ compiler. The clones
+// combinations cover each npm, and machines with and without a C++ compiler. The clones
 // have the last commit, without the changes of the working tree.
 
 import { existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
@@ -8,13 +8,11 @@ import { describe, expect, test } from "vitest";
 import { tarballOf } from "../../npm.ts";
 import { run } from "../deploy/tools.ts";
 import { Running, repository, useFolder, useProgram } from "../e2e/program.ts";
-import { NODE_MAJORS, nodeProgramOf } from "./node-programs.ts";
 
 useProgram();
 const folder = useFolder();
 
 interface Setup {
-  readonly node: string;
   readonly npm: string;
   readonly hasCompiler: boolean;
   readonly variables?: readonly string[];
@@ -23,9 +21,8 @@ interface Setup {
 type Command = keyof typeof COMMANDS;
 
 const COMBINATIONS: readonly (Setup & { readonly commands: readonly Command[] })[] = [
-  { node: "26", npm: "11", hasCompiler: true, commands: ["sim", "demo", "start", "test"] },
+  { npm: "11", hasCompiler: true, commands: ["sim", "demo", "start", "test"] },
   {
-    node: "26",
     npm: "12",
     hasCompiler: false,
     variables: ["NODE_ENV=production"],
@@ -43,7 +40,7 @@ class Terminal {
   readonly index: string;
   readonly #settings: readonly string[];
 
-  constructor(cwd: string, setup: Setup, node: string) {
+  constructor(cwd: string, setup: Setup) {
     this.cwd = cwd;
     this.index = setup.hasCompiler ? "mmap" : "file";
     // What npm and Vitest have set for this test must not reach the commands.
@@ -52,7 +49,7 @@ class Terminal {
     );
     this.#settings = [
       ...inherited.map((name) => `--unset=${name}`),
-      `PATH=${programsOf(setup, node)}`,
+      `PATH=${programsOf(setup)}`,
       // With this, the tests insist on the mapped index.
       `CI=${setup.hasCompiler || ""}`,
       ...(setup.variables ?? []),
@@ -72,12 +69,12 @@ class Terminal {
 }
 
 /** A folder with this Node.js, this npm, and the system's other programs. */
-function programsOf({ node: major, npm, hasCompiler }: Setup, node: string): string {
-  const programs = path.join(folder, `programs-${major}-${npm}-${hasCompiler}`);
+function programsOf({ npm, hasCompiler }: Setup): string {
+  const programs = path.join(folder, `programs-${npm}-${hasCompiler}`);
   if (existsSync(programs)) return programs;
   const prefix = path.join(folder, `npm-${npm}`);
   if (!existsSync(prefix)) run("npm", ["install", "--prefix", prefix, `npm@${npm}`]);
-  const files = new Map([["node", node]]);
+  const files = new Map([["node", process.execPath]]);
   for (const from of [path.join(prefix, "node_modules/.bin"), "/usr/bin"])
     for (const name of readdirSync(from))
       if (!files.has(name) && (hasCompiler || !COMPILERS.test(name)))
@@ -118,20 +115,14 @@ const COMMANDS = {
   },
 };
 
-test("the whole of `npm test` runs on each Node.js", () => {
-  const tested = COMBINATIONS.filter(({ commands }) => commands.includes("test"));
-  expect(tested.map(({ node }) => node)).toEqual(NODE_MAJORS);
-});
-
 for (const { commands, ...setup } of COMBINATIONS) {
-  const node = nodeProgramOf(setup.node);
-  const name = `Node.js ${setup.node}, npm ${setup.npm}, ${setup.hasCompiler ? "a" : "no"} compiler`;
-  const clone = path.join(folder, `clone-${setup.node}-${setup.npm}`);
+  const name = `npm ${setup.npm}, ${setup.hasCompiler ? "a" : "no"} compiler`;
+  const clone = path.join(folder, `clone-${setup.npm}`);
   const builtAt = () => statSync(path.join(clone, "dist/bundle/command/main.js")).mtimeMs;
 
-  describe.skipIf(node === null)(`a fresh clone with ${name}`, TIMEOUT, () => {
+  describe(`a fresh clone with ${name}`, TIMEOUT, () => {
     const [first = "demo", ...later] = commands;
-    const terminal = () => new Terminal(clone, setup, node ?? "");
+    const terminal = () => new Terminal(clone, setup);
 
     test(`installs, builds and runs ${first}`, async () => {
       run("git", ["clone", "--quiet", repository, clone]);
@@ -151,13 +142,11 @@ for (const { commands, ...setup } of COMBINATIONS) {
   });
 }
 
-const node26 = nodeProgramOf("26");
-
-describe.skipIf(node26 === null)("npm 12, which blocks install scripts,", TIMEOUT, () => {
+describe("npm 12, which blocks install scripts,", TIMEOUT, () => {
   const terminalIn = (name: string) => {
     mkdirSync(path.join(folder, name));
-    const setup = { node: "26", npm: "12", hasCompiler: true };
-    return new Terminal(path.join(folder, name), setup, node26 ?? "");
+    const setup = { npm: "12", hasCompiler: true };
+    return new Terminal(path.join(folder, name), setup);
   };
 
   async function expectMappedIndex(name: string, ...source: string[]): Promise<void> {

@@ -1,8 +1,7 @@
 // A Python client on gRPC's C core, which knows the published .proto files only, against three real
-// nodes over mutual TLS: log.v1 and cairn.v1, allowed and denied. On Debian's python3-grpcio;
-// without that this fails under CAIRN_REQUIRE_ALL=1 and says so otherwise.
+// nodes over mutual TLS: log.v1 and cairn.v1, allowed and denied.
 
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -12,22 +11,13 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { LocalCluster } from "../../../src/cli/dev/local-cluster.ts";
 import { type CairnClient, connect } from "../../../src/client/client.ts";
 import { naming } from "../../naming.ts";
+import { fetchTool } from "../deploy/tools.ts";
 import { readClientPems } from "./client-pems.ts";
 
 const repository = fileURLToPath(new URL("../../../", import.meta.url));
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-python-"));
 const descriptors = path.join(repository, "dist/src/descriptors.binpb");
-const program = path.join(repository, "test/suites/interop/python/client.py");
-const { python, problem } = findPython();
-
-/** A Python that can import grpc, or why there is none here. */
-function findPython(): { python: string; problem: string | null } {
-  const tools = `${repository}scripts/ci-tools`;
-  const look = `eval "$('${tools}' env)" && "$CAIRN_PYTHON" -c 'import grpc' && echo "$CAIRN_PYTHON"`;
-  const found = spawnSync("bash", ["-c", look], { encoding: "utf8" });
-  const lines = found.stdout.trim().split("\n");
-  return { python: lines.at(-1) ?? "", problem: found.status === 0 ? null : found.stderr };
-}
+const built = fetchTool("grpc", "python");
 
 type Seen = Record<string, unknown>;
 
@@ -41,19 +31,15 @@ async function run(scenario: string, as: "root" | "nobody" = "root", ...flags: s
   if (pems === undefined) throw new Error(`no certificate for ${as}`);
   await client.checkTail();
   const leader = (await client.servers()).find(({ isLeader }) => isLeader)?.address ?? "";
-  const { stdout } = await promisify(execFile)(python, [
-    ...[program, scenario, "--address", leader, "--descriptors", descriptors],
+  const { stdout } = await promisify(execFile)(`${built}/run`, [
+    ...[scenario, "--address", leader, "--descriptors", descriptors],
     ...["--ca", ca, "--cert", pems.cert, "--key", pems.key, ...flags],
   ]);
   return JSON.parse(stdout) as Seen;
 }
 
-const isExcused = problem !== null && process.env["CAIRN_REQUIRE_ALL"] !== "1";
-if (isExcused) process.stderr.write(`python-client.test.ts is not run: ${problem}\n`);
-
-describe.skipIf(isExcused)("a Python client", () => {
+describe.skipIf(built === null)("a Python client", () => {
   beforeAll(async () => {
-    if (problem !== null) throw new Error(`no Python client: ${problem}`);
     cluster = await LocalCluster.create({
       folder,
       mainFile: path.join(repository, "dist/bundle/command/main.js"),

@@ -13,8 +13,10 @@ export type SerfTool = { readonly path: string } | { readonly problem: string };
 
 /** The `serf` program, or why there is none here. */
 export function findSerf(): SerfTool {
-  const command = `eval "$('${repository}scripts/ci-tools' env)" && command -v serf`;
-  const { status, stdout, stderr } = spawnSync("bash", ["-c", command], { encoding: "utf8" });
+  const tools = `${repository}scripts/ci-tools`;
+  const { status, stdout, stderr } = spawnSync(tools, ["path", "serf", "serf"], {
+    encoding: "utf8",
+  });
   return status === 0 ? { path: stdout.trim() } : { problem: stderr };
 }
 

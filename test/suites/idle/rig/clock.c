@@ -13,23 +13,23 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SECOND 1000000000LL
+constexpr int64_t SECOND = 1'000'000'000;
 // Later deadlines mean "never", and would overflow as nanoseconds.
-#define NEVER_SECONDS 8000000000LL
+constexpr int64_t NEVER_SECONDS = 8'000'000'000;
 // Declares `real` as the C library's function of that name.
-#define REAL(name)               \
-  static __typeof__(name) *real; \
+#define REAL(name)           \
+  static typeof(name) *real; \
   if (!real) real = dlsym(RTLD_NEXT, #name)
 
 typedef struct { int64_t wall, monotonic; } Offsets;
 static const Offsets none;
 static const volatile Offsets *offsets = &none;
 
-__attribute__((constructor)) static void map_offsets(void) {
+[[gnu::constructor]] static void map_offsets() {
   const char *name = getenv("SHIFTED_CLOCK");
   int file = name ? open(name, O_RDONLY) : -1;
   if (file < 0) return;
-  offsets = mmap(0, sizeof(Offsets), PROT_READ, MAP_SHARED, file, 0);
+  offsets = mmap(nullptr, sizeof(Offsets), PROT_READ, MAP_SHARED, file, 0);
   close(file);
 }
 

@@ -47,7 +47,16 @@ export class ShiftedClock {
 
   private constructor() {
     const preload = path.join(this.#folder, "clock.so");
-    execFileSync("cc", ["-O2", "-shared", "-fPIC", "-o", preload, beside("clock.c"), "-ldl"]);
+    execFileSync("cc", [
+      "-std=c23",
+      "-O2",
+      "-shared",
+      "-fPIC",
+      "-o",
+      preload,
+      beside("clock.c"),
+      "-ldl",
+    ]);
     this.#publish();
     this.env = {
       SHIFTED_CLOCK: this.#path,

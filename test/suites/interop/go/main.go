@@ -11,7 +11,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io/ioutil"
 	"os"
 	"time"
 
@@ -33,7 +32,7 @@ var (
 	count    = flag.Int("count", 1, "how many records")
 )
 
-var scenarios = map[string]func(context.Context, *grpc.ClientConn) (interface{}, error){
+var scenarios = map[string]func(context.Context, *grpc.ClientConn) (any, error){
 	"produce-consume": produceConsume,
 	"streams":         streams,
 	"past-boundary":   pastBoundary,
@@ -65,7 +64,7 @@ func run() error {
 		registerRouting(creds)
 		target = fmt.Sprintf("%s:///%s", scheme, *address)
 	}
-	conn, err := grpc.Dial(target, grpc.WithTransportCredentials(creds))
+	conn, err := grpc.NewClient(target, grpc.WithTransportCredentials(creds))
 	if err != nil {
 		return err
 	}
@@ -84,7 +83,7 @@ func transportCredentials() (credentials.TransportCredentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	pem, err := ioutil.ReadFile(*ca)
+	pem, err := os.ReadFile(*ca)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +110,7 @@ func consume(ctx context.Context, conn *grpc.ClientConn, offset uint64) (*Record
 	return response.Record, err
 }
 
-func produceConsume(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func produceConsume(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	offset, err := produce(ctx, conn, &Record{Value: []byte("hello world"), Offset: 99, Term: 5, Type: 3})
 	if err != nil {
 		return nil, err
@@ -120,7 +119,7 @@ func produceConsume(ctx context.Context, conn *grpc.ClientConn) (interface{}, er
 	if err != nil {
 		return nil, err
 	}
-	return map[string]interface{}{"offset": offset, "value": string(record.Value), "record": record}, nil
+	return map[string]any{"offset": offset, "value": string(record.Value), "record": record}, nil
 }
 
 func openStream(ctx context.Context, conn *grpc.ClientConn, name string) (grpc.ClientStream, error) {
@@ -128,14 +127,14 @@ func openStream(ctx context.Context, conn *grpc.ClientConn, name string) (grpc.C
 	return conn.NewStream(ctx, desc, serviceName+name)
 }
 
-func streams(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func streams(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	producing, err := openStream(ctx, conn, "ProduceStream")
 	if err != nil {
 		return nil, err
 	}
 	var offsets []uint64
-	for i := 0; i < *count; i++ {
-		value := []byte(fmt.Sprintf("message %d", i))
+	for i := range *count {
+		value := fmt.Appendf(nil, "message %d", i)
 		if err := producing.SendMsg(&ProduceRequest{Record: &Record{Value: value}}); err != nil {
 			return nil, err
 		}
@@ -165,19 +164,19 @@ func streams(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
 		}
 		records = append(records, response.Record)
 	}
-	return map[string]interface{}{"offsets": offsets, "records": records}, nil
+	return map[string]any{"offsets": offsets, "records": records}, nil
 }
 
 // Sends everything, closes the sending side, and reads until the server ends the stream.
-func halfClose(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func halfClose(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	producing, err := openStream(ctx, conn, "ProduceStream")
 	if err != nil {
 		return nil, err
 	}
 	failed := make(chan error, 1)
 	go func() {
-		for i := 0; i < *count; i++ {
-			request := &ProduceRequest{Record: &Record{Value: []byte(fmt.Sprintf("%d", i))}}
+		for i := range *count {
+			request := &ProduceRequest{Record: &Record{Value: fmt.Appendf(nil, "%d", i)}}
 			if err := producing.SendMsg(request); err != nil {
 				failed <- err
 				return
@@ -191,15 +190,15 @@ func halfClose(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) 
 		err := producing.RecvMsg(&response)
 		if err != nil {
 			sent := <-failed
-			return map[string]interface{}{"answers": answers, "end": err.Error(), "sent": sent == nil}, nil
+			return map[string]any{"answers": answers, "end": err.Error(), "sent": sent == nil}, nil
 		}
 		answers++
 	}
 }
 
-func describe(err error) map[string]interface{} {
+func describe(err error) map[string]any {
 	st, _ := status.FromError(err)
-	seen := map[string]interface{}{"code": int(st.Code()), "message": st.Message()}
+	seen := map[string]any{"code": int(st.Code()), "message": st.Message()}
 	for _, detail := range st.Details() {
 		if text, ok := detail.(*errdetails.LocalizedMessage); ok {
 			seen["locale"] = text.Locale
@@ -209,7 +208,7 @@ func describe(err error) map[string]interface{} {
 	return seen
 }
 
-func pastBoundary(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func pastBoundary(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	offset, err := produce(ctx, conn, &Record{Value: []byte("hello world")})
 	if err != nil {
 		return nil, err
@@ -224,16 +223,16 @@ func pastBoundary(ctx context.Context, conn *grpc.ClientConn) (interface{}, erro
 	return seen, nil
 }
 
-func denied(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func denied(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	_, produceErr := produce(ctx, conn, &Record{Value: []byte("hello world")})
 	_, consumeErr := consume(ctx, conn, 0)
 	if produceErr == nil || consumeErr == nil {
 		return nil, errors.New("it was allowed")
 	}
-	return []interface{}{describe(produceErr), describe(consumeErr)}, nil
+	return []any{describe(produceErr), describe(consumeErr)}, nil
 }
 
-func servers(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func servers(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	var one, two GetServersResponse
 	if err := conn.Invoke(ctx, serviceName+"GetServers", &GetServersRequest{}, &one); err != nil {
 		return nil, err
@@ -241,15 +240,15 @@ func servers(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
 	if err := conn.Invoke(ctx, serviceName+"GetServer", &GetServersRequest{}, &two); err != nil {
 		return nil, err
 	}
-	return map[string]interface{}{"servers": one.Servers, "alias": two.Servers}, nil
+	return map[string]any{"servers": one.Servers, "alias": two.Servers}, nil
 }
 
 // Through the resolver and the picker: any server's address is enough.
-func routedCalls(ctx context.Context, conn *grpc.ClientConn) (interface{}, error) {
+func routedCalls(ctx context.Context, conn *grpc.ClientConn) (any, error) {
 	var offsets []uint64
 	var values []string
-	for i := 0; i < *count; i++ {
-		offset, err := produce(ctx, conn, &Record{Value: []byte(fmt.Sprintf("routed %d", i))})
+	for i := range *count {
+		offset, err := produce(ctx, conn, &Record{Value: fmt.Appendf(nil, "routed %d", i)})
 		if err != nil {
 			return nil, err
 		}
@@ -262,7 +261,7 @@ func routedCalls(ctx context.Context, conn *grpc.ClientConn) (interface{}, error
 		}
 		values = append(values, string(record.Value))
 	}
-	return map[string]interface{}{"offsets": offsets, "values": values}, nil
+	return map[string]any{"offsets": offsets, "values": values}, nil
 }
 
 // A follower may be a moment behind the acknowledgement.

@@ -1,8 +1,13 @@
 // The messages of log/v1/log.proto with the tags that protoc-gen-go of the book's day wrote into its
-// structs: golang/protobuf reads them by reflection, so nothing needs to be generated here.
+// structs: Go's protobuf reads them by reflection, so nothing needs to be generated here.
 package main
 
-import "github.com/golang/protobuf/proto"
+import (
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/protoadapt"
+)
+
+func format(m protoadapt.MessageV1) string { return prototext.Format(protoadapt.MessageV2Of(m)) }
 
 type Record struct {
 	Value  []byte `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
@@ -40,26 +45,26 @@ type Server struct {
 }
 
 func (m *Record) Reset()                     { *m = Record{} }
-func (m *Record) String() string             { return proto.CompactTextString(m) }
+func (m *Record) String() string             { return format(m) }
 func (*Record) ProtoMessage()                {}
 func (m *ProduceRequest) Reset()             { *m = ProduceRequest{} }
-func (m *ProduceRequest) String() string     { return proto.CompactTextString(m) }
+func (m *ProduceRequest) String() string     { return format(m) }
 func (*ProduceRequest) ProtoMessage()        {}
 func (m *ProduceResponse) Reset()            { *m = ProduceResponse{} }
-func (m *ProduceResponse) String() string    { return proto.CompactTextString(m) }
+func (m *ProduceResponse) String() string    { return format(m) }
 func (*ProduceResponse) ProtoMessage()       {}
 func (m *ConsumeRequest) Reset()             { *m = ConsumeRequest{} }
-func (m *ConsumeRequest) String() string     { return proto.CompactTextString(m) }
+func (m *ConsumeRequest) String() string     { return format(m) }
 func (*ConsumeRequest) ProtoMessage()        {}
 func (m *ConsumeResponse) Reset()            { *m = ConsumeResponse{} }
-func (m *ConsumeResponse) String() string    { return proto.CompactTextString(m) }
+func (m *ConsumeResponse) String() string    { return format(m) }
 func (*ConsumeResponse) ProtoMessage()       {}
 func (m *GetServersRequest) Reset()          { *m = GetServersRequest{} }
-func (m *GetServersRequest) String() string  { return proto.CompactTextString(m) }
+func (m *GetServersRequest) String() string  { return format(m) }
 func (*GetServersRequest) ProtoMessage()     {}
 func (m *GetServersResponse) Reset()         { *m = GetServersResponse{} }
-func (m *GetServersResponse) String() string { return proto.CompactTextString(m) }
+func (m *GetServersResponse) String() string { return format(m) }
 func (*GetServersResponse) ProtoMessage()    {}
 func (m *Server) Reset()                     { *m = Server{} }
-func (m *Server) String() string             { return proto.CompactTextString(m) }
+func (m *Server) String() string             { return format(m) }
 func (*Server) ProtoMessage()                {}

@@ -34,7 +34,7 @@ func (*serversBuilder) Scheme() string { return scheme }
 func (b *serversBuilder) Build(
 	target resolver.Target, conn resolver.ClientConn, _ resolver.BuildOptions,
 ) (resolver.Resolver, error) {
-	side, err := grpc.Dial(target.Endpoint, grpc.WithTransportCredentials(b.creds))
+	side, err := grpc.NewClient(target.Endpoint(), grpc.WithTransportCredentials(b.creds))
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (*pickerBuilder) Build(info base.PickerBuildInfo) balancer.Picker {
 type picker struct {
 	leader    balancer.SubConn
 	followers []balancer.SubConn
-	turn      uint64
+	turn      atomic.Uint64
 }
 
 func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
@@ -94,7 +94,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	if strings.Contains(info.FullMethodName, "Produce") || len(p.followers) == 0 {
 		chosen = p.leader
 	} else if strings.Contains(info.FullMethodName, "Consume") {
-		turn := atomic.AddUint64(&p.turn, 1)
+		turn := p.turn.Add(1)
 		chosen = p.followers[turn%uint64(len(p.followers))]
 	}
 	if chosen == nil {

@@ -26,10 +26,9 @@ class Service:
             files = descriptor_pb2.FileDescriptorSet.FromString(file.read())
         for one in files.file:
             self._pool.Add(one)
-        self._factory = message_factory.MessageFactory(self._pool)
 
     def message(self, full_name, /, **fields):
-        return self._factory.GetPrototype(self._pool.FindMessageTypeByName(full_name))(**fields)
+        return message_factory.GetMessageClass(self._pool.FindMessageTypeByName(full_name))(**fields)
 
     def _method(self, path):
         service, name = path.rsplit("/", 1)
@@ -37,7 +36,7 @@ class Service:
 
     def _stub(self, path, kind):
         method = self._method(path)
-        answer = self._factory.GetPrototype(method.output_type)
+        answer = message_factory.GetMessageClass(method.output_type)
         make = getattr(self._channel, kind)
         return make("/" + path, lambda request: request.SerializeToString(), answer.FromString)
 

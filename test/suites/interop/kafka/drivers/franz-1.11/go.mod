@@ -1,6 +1,6 @@
 module franz
 
-go 1.26.8
+go 1.27.0
 
 require github.com/twmb/franz-go v1.11.0
 

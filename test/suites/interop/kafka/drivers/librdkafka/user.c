@@ -1,6 +1,7 @@
 // A long-lived program on librdkafka for test/suites/idle: `user producer|consumer TOPIC [NAME=VALUE...]`.
 // It speaks as test/suites/idle/programs/user.mjs does. Unlike kcat, it outlives the errors that librdkafka
 // reports and then repairs by itself.
+#define _DEFAULT_SOURCE
 #include <librdkafka/rdkafka.h>
 #include <stdio.h>
 #include <stdlib.h>
