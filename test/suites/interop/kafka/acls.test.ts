@@ -130,7 +130,7 @@ test("kafka-configs and kafka-acls make a user that can produce and consume", {
   });
   const as = (user: string) => `--bootstrap-server 127.0.0.1:${port} --command-config ${user}`;
   const users = (words: string) =>
-    java(`kafka.admin.ConfigCommand ${as("root")} --entity-type users ${words}`);
+    java(`org.apache.kafka.tools.ConfigCommand ${as("root")} --entity-type users ${words}`);
   const acls = (words: string) => java(`org.apache.kafka.tools.AclCommand ${as("root")} ${words}`);
 
   await own("enable");

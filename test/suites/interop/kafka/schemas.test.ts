@@ -79,7 +79,13 @@ describe.skipIf(java === null)("Kafka's schemas", () => {
     ({ name, key, versions: [min, max], flexibleSince, request, response }) => {
       for (const [kind, { type }] of Object.entries({ Request: request, Response: response })) {
         const text = readFileSync(`${cwd}/common/message/${name}${kind}.json`, "utf8");
-        const schema = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ""));
+        const json = text.replace(/^\s*\/\/.*$/gm, "");
+        // Kafka 4.4 has renamed this field. Names are not on the wire.
+        const schema = JSON.parse(
+          name === "TxnOffsetCommit"
+            ? json.replace("GenerationIdOrMemberEpoch", "GenerationId")
+            : json,
+        );
         expect(key).toBe(schema.apiKey);
         for (let version = min; version <= max; version++) {
           expect(includes(schema.validVersions, version)).toBe(true);

@@ -12,7 +12,7 @@ import { batch, produced } from "./conversations.ts";
 
 const TOOLS = {
   topics: "org.apache.kafka.tools.TopicCommand",
-  configs: "kafka.admin.ConfigCommand",
+  configs: "org.apache.kafka.tools.ConfigCommand",
   "consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
   "get-offsets": "org.apache.kafka.tools.GetOffsetShell",
   "delete-records": "org.apache.kafka.tools.DeleteRecordsCommand",
