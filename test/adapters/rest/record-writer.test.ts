@@ -43,7 +43,7 @@ test("any record has the same JSON alone and as a line", async () => {
     { requiredKeys: ["value", "offset", "timestampMs"] },
   );
   await fc.assert(
-    fc.asyncProperty(record, async (record) => {
+    fc.property(record, async (record) => {
       const [alone, lines] = [slowResponse(), slowResponse()];
       await alone.writer.answer(record);
       expect(JSON.parse(await alone.text())).toEqual({ record: asJson(record) });

@@ -11,9 +11,9 @@ function nextEntry(history: History) {
   return history.end;
 }
 
-test("after any changes and truncations, each entry has its open transactions in order", () => {
+test("after any changes and truncations, each entry has its open transactions in order", async () => {
   const step = fc.record({ producerId: fc.nat(5), cut: fc.nat(12), commits: fc.nat(5) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { size: "large" }), (steps) => {
       const history = new History();
       const open = new OpenRanges(history);

@@ -21,7 +21,7 @@ const inside = (...names: string[]) => path.join(project, ...names);
 const INSTALLING = "installing the dependencies";
 
 /** Makes this version of the package `tool` a dev dependency. Its install script would fail. */
-function lock(version: string): void {
+function lock(version: string, node = ">=26"): void {
   const tool = { name: "tool", version, scripts: { install: "exit 1" } };
   writeFileSync(inside("package", "package.json"), JSON.stringify(tool));
   execFileSync("tar", ["czf", `${version}.tgz`, "package"], { cwd: project });
@@ -32,7 +32,7 @@ function lock(version: string): void {
   };
   const locked = { version, resolved, dev: true, hasInstallScript: true };
   const packages = { "": own, "node_modules/tool": locked };
-  writeFileSync(inside("package.json"), JSON.stringify({ ...own, scripts }));
+  writeFileSync(inside("package.json"), JSON.stringify({ ...own, scripts, engines: { node } }));
   writeFileSync(inside("package-lock.json"), JSON.stringify({ lockfileVersion: 3, packages }));
 }
 
@@ -57,6 +57,13 @@ test("the first command installs, and the next only if the lock file has changed
   expect((await use()).stderr).not.toContain(INSTALLING);
   lock("2.0.0");
   expect(await use()).toMatchObject(installed("2.0.0"));
+});
+
+test("an older Node.js is refused before anything is installed", async () => {
+  lock("1.0.0", ">=999");
+  const stderr = expect.stringContaining("needs Node.js 999 or newer");
+  expect(await use()).toMatchObject({ code: 1, stderr });
+  expect(existsSync(inside("node_modules"))).toBe(false);
 });
 
 test("NODE_ENV=production does not leave out the dev dependencies", async () => {
