@@ -1,4 +1,4 @@
-// The modules behind an agent's metrics. They load prom-client, so only an agent with metrics imports them.
+// The modules behind an agent's metrics. They load Prometheus' library, so only an agent with metrics imports them.
 
 export { MeasuredDisk } from "../adapters/disk/measured-disk.ts";
 export { CountingTelemetry, Metrics } from "../adapters/telemetry/metrics.ts";

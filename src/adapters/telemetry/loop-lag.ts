@@ -1,8 +1,8 @@
-// The series nodejs_eventloop_lag_*_seconds. prom-client would sample them with a timer, a hundred times
+// The series nodejs_eventloop_lag_*_seconds. The library would sample them with a timer, a hundred times
 // a second. Here each round of the event loop is a sample: an event waits for as long as its round is busy.
 
 import { createHistogram, performance, type RecordableHistogram } from "node:perf_hooks";
-import { Gauge, type Registry } from "prom-client";
+import { Gauge, type Registry } from "@prometheus-io/client";
 import { onEachRound } from "../loop-rounds.ts";
 
 type Statistic = (micros: RecordableHistogram) => number;
@@ -17,13 +17,13 @@ const STATISTICS: Record<string, readonly [string, Statistic]> = {
   p99: ["99th percentile", (micros) => micros.percentile(99)],
 };
 
-/** For prom-client's own sampling, which cannot be switched off. */
+/** For the library's own sampling, which cannot be switched off. */
 export const NO_SAMPLING_MS = 2 ** 31 - 1;
 
 /** A process has one event loop, so all registries share this. */
 let rounds: RecordableHistogram | null = null;
 
-/** Replaces these series of prom-client's default metrics. Each scrape begins them anew. */
+/** Replaces these series of the library's default metrics. Each scrape begins them anew. */
 export function replaceLoopLag(registry: Registry): void {
   rounds ??= measureRounds();
   const micros = rounds;

@@ -1,7 +1,7 @@
 // Metrics that are read when Prometheus asks: the current state of the node, its log, its peers and
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
-import { Counter, Gauge, type Registry } from "prom-client";
+import { Counter, Gauge, type Registry } from "@prometheus-io/client";
 import { kindOfLag } from "../../core/base/dead-letters.ts";
 import { AGENT_PROBLEMS, type ClusterFinding, CONDITION_CODES } from "../../core/base/problems.ts";
 import { nameOf } from "../../core/entries/cluster-members.ts";
@@ -65,8 +65,8 @@ const GOSSIP_STATUSES = ["alive", "leaving", "left", "failed"] as const;
 
 export class NodeMetrics {
   readonly #sources: NodeSources;
-  readonly #gauges = new Map<string, Gauge>();
-  readonly #counters = new Map<string, Counter>();
+  readonly #gauges = new Map<string, Gauge<string>>();
+  readonly #counters = new Map<string, Counter<string>>();
   readonly #overdue = new OverdueRetries();
 
   constructor(registry: Registry, sources: NodeSources) {

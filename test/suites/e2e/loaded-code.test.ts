@@ -10,7 +10,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { cleanEnvironment, repository } from "./program.ts";
 
-const LARGE = ["@grpc/grpc-js", "casbin", "prom-client", "undici", "yaml", "zod"];
+const LARGE = ["@grpc/grpc-js", "@prometheus-io/client", "casbin", "undici", "yaml", "zod"];
 
 let folder = "";
 beforeEach(() => {
@@ -42,15 +42,15 @@ test("a test file with startCluster loads only grpc-js", async () => {
   expect(await loadedBy("--input-type=module", "--eval", program)).toEqual(["@grpc/grpc-js"]);
 });
 
-test("an agent loads Casbin for rules, and prom-client for metrics", async () => {
+test("an agent loads Casbin for rules, and Prometheus' library for metrics", async () => {
   const [port, metricsPort] = await findFreePorts(2);
   const agent = ["dist/src/main.js", "agent", "--bootstrap", "--bootstrap-wait-ms=0"];
   agent.push(`--data-dir=${folder}/data`, `--rpc-port=${port}`);
   expect(await loadedBy(...agent, "--allow-everyone")).toEqual(["@grpc/grpc-js"]);
   expect(await loadedBy(...agent, `--metrics-addr=127.0.0.1:${metricsPort}`)).toEqual([
     "@grpc/grpc-js",
+    "@prometheus-io/client",
     "casbin",
-    "prom-client",
   ]);
 });
 
