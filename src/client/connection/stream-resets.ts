@@ -1,6 +1,6 @@
-// Cancels calls, and notices if that ends their connection. The HTTP/2 library of Node.js gives up
-// a connection on which many frames arrive for streams that it has reset. From then on it neither reads
-// nor writes, and no event says so. All other calls would wait for their timeouts.
+// Cancels calls, and notices if that ends their connection. nghttp2 1.68, which early releases of
+// Node.js 26 have, gives up a connection on which many frames arrive for streams that it has reset. From
+// then on it neither reads nor writes, and no event says so. All other calls would wait for their timeouts.
 
 import type { Http2Session } from "node:http2";
 import { type TransportCall, transportCallOf } from "./transport-call.ts";

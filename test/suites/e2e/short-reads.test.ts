@@ -108,8 +108,8 @@ test("large appends that are refused keep their connection", async () => {
   expect(sockets).toHaveLength(before);
 }, 120_000);
 
-// Earlier versions do not count the frames of streams that were reset.
-test.skipIf(nghttp2Minor < 67)(
+// Node.js 26.1 has such a version. In 1.71 these frames no longer end a connection.
+test.skipIf(nghttp2Minor > 68)(
   "a connection that resets have ended fails its calls, without a timeout",
   async () => {
     const channel = new Channel(cluster.addresses[0] as string, null);
