@@ -10,6 +10,7 @@ const NEED_NO_BOUND: Record<string, string> = {
   "It ends with one message, read, pass, election or file.": `Failure PacketReader PushPullReader
     Remainders ObjectBuilder Tally IdleRows FileWriter TableBuilder PackedRead RowRead CompactionPass
     KeyOffsets LatestRecords PartitionRows CorruptEntries.#searched ObjectAdoption`,
+  "A round of visits, a second after the first change, empties it.": "GapCommits.#changed",
   "Each output empties it.": `OutputDraft Reports Groups.#changes Groups.#answers
     FlowRunner.#operations Outbox.#sends Outbox.#verdicts Outbox.#reads Outbox.#transfers`,
   "It has what the disk owes, and invariants.ts fails if that never comes.": "FlowRunner.#waiting",

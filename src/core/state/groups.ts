@@ -148,6 +148,10 @@ export class GroupTable {
     return (this.#byName.get(name)?.group.generation.members.length ?? 0) > 0;
   }
 
+  hasUncommittedChange(name: string): boolean {
+    return this.#byName.get(name) !== this.#byName.committed(name);
+  }
+
   /** The last generation of a group, committed or not, also of an expired one; 0 if it had none. */
   generationOf(name: string): number {
     return this.#byName.get(name)?.group.generation.number ?? 0;

@@ -1,7 +1,7 @@
 // Records leave as the JSON that JSON.stringify would give, in pieces of a bounded size.
 
 import { Writable } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { RecordWriter } from "../../../src/adapters/rest/record-writer.ts";
 

@@ -1,6 +1,6 @@
 // The open transactions of a partition, against a list that is copied for each entry.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import type { LogIndex, Offset } from "../../../src/core/base/ids.ts";
 import { History } from "../../../src/core/state/history.ts";

@@ -9,7 +9,7 @@ useProgram();
 const cwd = useFolder();
 const PATIENCE = { timeout: 60_000 };
 
-test.for(["kafkajs", "kcat", "python"])(
+test.for(["kafkajs", "kcat", "platformatic", "python", "java", "franz"])(
   "%s reads across the gap of a restore",
   { timeout: 300_000 },
   async (name, { skip }) => {
@@ -39,8 +39,8 @@ test.for(["kafkajs", "kcat", "python"])(
     const done = consume("group", "done", "eager", "NULL");
     await expect.poll(whole, PATIENCE).toEqual(saved);
     await expect.poll(behind, PATIENCE).toEqual(saved.slice(4));
-    // kafkajs commits nothing for a marker, as after a transaction.
-    for (const group of name === "kafkajs" ? [] : ["behind", "done"])
+    // kafkajs and franz-go commit nothing for a marker, so the leader does it for them.
+    for (const group of ["behind", "done"])
       await expect.poll(() => node.findLags(group), PATIENCE).toEqual([0]);
 
     for (const topic of topics) await node.append(topic, "new", 8);
