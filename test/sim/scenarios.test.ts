@@ -152,6 +152,8 @@ class Dangers implements Observer {
   readonly library = new LibraryAnswers();
   readonly archives = new Archives();
   readonly hungNodes = new Set<string>();
+  /** The partitions with a group's offset that only the gap of a restore explains. */
+  readonly farCommits = new Set<number>();
   /** Turns of a node that led while another led a later term, with a tail of its own. */
   staleTails = 0;
   /** Turns of a leader whose commit was ahead of its own disk. */
@@ -234,8 +236,11 @@ class Dangers implements Observer {
     else for (const entry of entriesIn(concat(operation.parts))) this.#wrote(node, entry);
   }
 
-  #wrote(node: Computer, { kind, index, term }: EntryHead): void {
+  #wrote(node: Computer, { kind, index, term, control }: EntryHead): void {
     if (kind === "marker") return;
+    if (control?.kind === "group" && control.change.kind === "commit")
+      for (const { partition, offset } of control.change.offsets)
+        if (offset >= 1000) this.farCommits.add(partition);
     const place = `${node.name} ${index}`;
     if ((this.#written.get(place) ?? term) !== term) this.replacers.add(node.name);
     this.#written.set(place, term);
@@ -651,6 +656,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "restored-topics-skip-lost-offsets": (_, { counts }) => {
     expect(counts.disksReplaced).toBe(2);
   },
+  "running-groups-pass-the-gap": (_, { counts }) => {
+    expect(counts.disksReplaced).toBe(1);
+  },
   "deleted-topic-waits-for-a-backup": ({ archives }, { counts }) => {
     expect([archives.count("backup-began"), counts.crashes]).toEqual([3, 3]);
   },
@@ -882,6 +890,9 @@ const OUTCOMES: Readonly<Record<string, Assertions>> = {
   },
   "removal-needs-a-disk-with-only-headroom": (_, { counts }) => {
     expect(counts.acked).toBe(85);
+  },
+  "running-groups-pass-the-gap": ({ farCommits }) => {
+    expect([...farCommits]).toEqual([1]);
   },
   "removal-needs-a-full-disk": (_, { counts }) => {
     expect(counts.acked).toBe(105);
