@@ -248,7 +248,7 @@ export const AGENT_PROBLEMS = {
   ),
   "restore-unfinished": fault(
     "clients cannot use topics whose restore has not finished",
-    "unless `cairn backup restore-topic` still runs, repeat it with these arguments, or give up with `cairn topics delete NAME`",
+    "unless `cairn backup restore-topic` still runs, repeat it with its options and these arguments, or give up with `cairn topics delete NAME`",
   ),
   "topics-differ": warning(
     "members declare different topics, and only the leader's list counts",

@@ -149,6 +149,7 @@ test("nobody gets half a topic from a killed restore, and the doctor's advice fi
   const tried = JSON.parse((await run("backup try after-kill --dir . --json")).stdout);
   expect(tried).toMatchObject({ records: 0, unfinished: ["orders"] });
   const doctor = await attempt(`doctor ${at}`);
+  expect(doctor.stdout).not.toContain("reserve-too-small");
   const [, advice] = /\((restore-topic .*?)\)/.exec(doctor.stdout) ?? [];
   expect([doctor.code, advice], doctor.stdout).toEqual([1, `restore-topic orders --until ${time}`]);
   expect(keys.size).toBe(0);
