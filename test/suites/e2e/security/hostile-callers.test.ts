@@ -63,6 +63,8 @@ beforeAll(async () => {
     ...["--certs-dir", certs, "--bind-addr", "127.0.0.1", "--rpc-port", String(port)],
     ...["--rest-addr", `127.0.0.1:${restPort}`, "--limits", pairs.join(",")],
     ...["--election-timeout-ms", "200", "--metrics-addr", `127.0.0.1:${metricsPort}`],
+    // With much memory, garbage may triple the heap before it is collected.
+    ...["--memory-bytes", "256MiB"],
   ]);
   await agent.says(/"became-leader"/);
   const warming = new WellMeaning();
