@@ -96,6 +96,11 @@ for line in sys.stdin:
         answer = {"result": method(*arguments)}
     except kafka.KafkaException as failure:
         answer = {"error": error_of(failure.args[0])}
+    except SystemError as failure:
+        # The binding reports deliveries while a fatal error is pending, and Python then wraps that error.
+        if not isinstance(failure.__cause__, kafka.KafkaException):
+            raise
+        answer = {"error": error_of(failure.__cause__.args[0])}
     print(json.dumps({**answer, "deliveries": deliveries, "statistics": statistics}), flush=True)
     deliveries.clear()
     statistics.clear()
