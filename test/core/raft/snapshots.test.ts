@@ -348,6 +348,13 @@ describe("a leader whose log is trimmed", () => {
     ]);
   });
 
+  test("refuses voters that have no majority without the receiver", () => {
+    const what = expect.stringContaining("c is still getting a snapshot");
+    const refused = stuck().forget().change(1, ["a", "c"]);
+    expect(refused.verdicts).toMatchObject([{ why: "not-caught-up", what }]);
+    expect(stuck().change(1, ["a", "b"]).status.membership.voters).toEqual(["a", "b"]);
+  });
+
   /** The checkpoint is being sent to c. */
   function stuck(): Subject {
     return trimmed().elapse(ms(50)).ack("b", 10).ack("c", 1);

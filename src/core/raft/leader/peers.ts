@@ -211,8 +211,8 @@ export class PeerTable {
 
   /**
    * Refuses a change if the new voters have no majority without a server that cannot take entries.
-   * Neither the change nor a later entry could be committed, but that server needs commits to
-   * recover its entries or to free its disk.
+   * Neither the change nor a later entry could be committed until its snapshot has arrived, or ever:
+   * it needs commits to recover its entries or to free its disk.
    */
   neededButUnfit(now: Instant, voters: readonly Member[]): string | null {
     const unfit = voters.find(({ id }) => this.#whyUnfit(id) !== null);
@@ -229,6 +229,7 @@ export class PeerTable {
     const peer = this.#progress.get(id);
     if (id === self ? disk.isFull : peer?.isFull) return "has a full disk";
     if (peer?.isRecovering) return "is recovering lost entries";
+    if (peer?.mode === "snapshot") return "is still getting a snapshot";
     return peer?.round === 0 ? "has not replied to the new leader yet" : null;
   }
 
