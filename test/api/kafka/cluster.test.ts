@@ -6,6 +6,7 @@ import {
   clusterOf,
   inTurns,
   topicIdOf,
+  topicsById,
 } from "../../../src/api/kafka/broker/cluster.ts";
 import type { Call } from "../../../src/api/kafka/broker/handler.ts";
 import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
@@ -64,4 +65,16 @@ test.each([
     now += millis(ms);
   });
   expect(steps).toBe(expected);
+});
+
+test("a topic id from before the cluster got its identity still names its topic", () => {
+  const topic = { name: "default", id: 0, createdAt: 0 };
+  const status = { clusterId: "a".repeat(32), founding: null, members: [], leader: null, term: 1 };
+  const early = topicIdOf(clusterOf(status as never), topic);
+  const find = (isNamedLater: boolean) => {
+    const founding = { id: "b".repeat(32), at: 5000, madeOf: null, isNamedLater };
+    const cluster = clusterOf({ ...status, founding } as never);
+    return topicsById({ cluster, topics: new Map([["default", topic]]) } as never).get(early);
+  };
+  expect([find(true), find(false)]).toEqual([topic, undefined]);
 });

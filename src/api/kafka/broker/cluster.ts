@@ -32,6 +32,8 @@ export interface BrokerAddress {
 export interface Cluster {
   readonly id: string;
   readonly founding: Founding | null;
+  /** OLD DATA 0.1a: the id before the cluster got its identity. Clients may still have topic ids from then. */
+  readonly formerId?: string;
   /** Members that have the client's listener, and are up or were a moment ago. See `brokersFor`. */
   readonly brokers: readonly BrokerAddress[];
   /** Null if there is none, or if it lacks that listener. */
@@ -118,6 +120,7 @@ export function clusterOf(
   return {
     id: founding?.id ?? clusterId,
     founding,
+    ...(founding?.isNamedLater && { formerId: clusterId }),
     brokers: [...brokers.values()],
     leader: brokers.get(leader) ?? null,
     leaderEpoch: term,
@@ -212,5 +215,11 @@ export async function currentTopics(
 }
 
 export function topicsById({ cluster, topics }: Catalogue): ReadonlyMap<string, TopicInfo> {
-  return new Map([...topics.values()].map((topic) => [topicIdOf(cluster, topic), topic]));
+  const { formerId } = cluster;
+  const byId = new Map<string, TopicInfo>();
+  for (const topic of topics.values()) {
+    byId.set(topicIdOf(cluster, topic), topic);
+    if (formerId !== undefined) byId.set(topicIdOf({ id: formerId, founding: null }, topic), topic);
+  }
+  return byId;
 }
