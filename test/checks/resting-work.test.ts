@@ -1,4 +1,4 @@
-// The checker of work between rests has three exceptions. Each must end exactly where its reason ends.
+// The checker of work between rests has exceptions. Each must end exactly where its reason ends.
 
 import { expect, test } from "vitest";
 import { RestingWork } from "../../sim/checks/outcomes/resting-work.ts";
@@ -13,7 +13,11 @@ const COMPACTED = { cleanup: "compact", tombstoneMs: 1000, compactAfterMs: 0 };
 function judge({
   settings = EXPIRING as object,
   linkFramesMax = 256,
+  transitFramesMax = 0,
   lastIndex = 9,
+  /** Of a third member. */
+  otherLastIndex = 9,
+  isTombstone = false,
   notices = [] as [string, number][],
 }) {
   const member = (name: string, startIndex: number, lastIndex: number) => ({
@@ -21,9 +25,13 @@ function judge({
     raft: { lastIndex },
     host: { log: () => ({ startIndex }) },
   });
-  const members = [member("n1", 1, lastIndex), member("n2", 5, 9)];
+  const members = [member("n1", 1, lastIndex), member("n2", 5, 9), member("n3", 1, otherLastIndex)];
   const batches = [0, 1].map((offset) => ({ index: offset + 2, offset, end: offset + 1 }));
-  const records = batches.map(({ offset }) => ({ offset, key: [7], value: [1] }));
+  const records = batches.map(({ offset }) =>
+    isTombstone && offset === 0
+      ? { offset, key: [6], value: [] }
+      : { offset, key: [7], value: [1] },
+  );
   const partitions = [{ topic: "t", number: 0, batches, starts: [] }];
   const topic = { name: "t", id: 1, settings, local: null, partitions };
   const kept = { watch: { archived: [{ head: entry(2, 1) }] } };
@@ -36,7 +44,7 @@ function judge({
   } as never);
   const found: string[] = [];
   const stage = {
-    plan: { network: { linkFramesMax }, mishaps: [] },
+    plan: { network: { linkFramesMax, transitFramesMax }, mishaps: [] },
     now: 0,
     nodes: members,
     report: ({ property }: { property: string }) => found.push(property),
@@ -56,11 +64,17 @@ function judge({
 }
 
 const TINY_LINK = { linkFramesMax: WINDOW_PARTS - 1 };
+const OTHER_AWAITS = { ...TINY_LINK, settings: COMPACTED, otherLastIndex: 3 };
 const BEGAN = ["backup-began", 1000];
 
 test.each([
   ["a backup has kept its files for long", { notices: [BEGAN] }],
   ["the member awaits a snapshot on a tiny link", { ...TINY_LINK, lastIndex: 3 }],
+  ["the same on a link with few frames in transit", { transitFramesMax: 2, lastIndex: 3 }],
+  [
+    "it is a tombstone, and another member awaits a snapshot",
+    { ...OTHER_AWAITS, isTombstone: true },
+  ],
 ])("work may wait if %s", (_, situation) => {
   expect(judge(situation as never)).toEqual([]);
 });
@@ -68,6 +82,8 @@ test.each([
 test.each([
   ["nothing excuses it", {}],
   ["the record is replaced", { settings: COMPACTED }],
+  ["it is a tombstone", { settings: COMPACTED, isTombstone: true }],
+  ["the record is replaced, and another member awaits a snapshot", OTHER_AWAITS],
   ["a long backup has ended", { notices: [BEGAN, ["backup-ended", 30_000]] }],
   ["a restart has ended a long backup", { notices: [BEGAN, ["restart", 30_000]] }],
   ["a backup has just begun", { notices: [["backup-began", END_MS - 1000]] }],

@@ -105,12 +105,15 @@ export class RestingWork extends Outcome {
     const rests = restsOf(this.stage.plan).length / this.stage.nodes.length;
     if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
+    // Tombstones wait for all members.
+    const tombstonesWait = this.truth.members.some((member) => this.#awaitsSnapshot(member));
     const end = old.at(-1)?.offset ?? 0;
     const records = this.truth.contents.of(partition).filter(({ offset }) => offset <= end);
     const latest = new Map(records.map((record) => [record.key?.join(), record]));
     const needed = records.filter((record) => {
+      if (record.key === null) return true;
       return (
-        record.key === null || (latest.get(record.key.join()) === record && record.value.length > 0)
+        latest.get(record.key.join()) === record && (record.value.length > 0 || tombstonesWait)
       );
     });
     const due = old.filter(
@@ -128,7 +131,9 @@ export class RestingWork extends Outcome {
 
   /** A link that drops most of each window of parts may need longer for a snapshot than a leader lasts. */
   #awaitsSnapshot({ raft }: Computer): boolean {
-    if (this.stage.plan.network.linkFramesMax >= WINDOW_PARTS || raft === null) return false;
+    const { linkFramesMax, transitFramesMax } = this.stage.plan.network;
+    if (Math.min(linkFramesMax, transitFramesMax || Infinity) >= WINDOW_PARTS || raft === null)
+      return false;
     return this.truth.members.some(
       ({ host }) => (host?.log().startIndex ?? 0) > raft.lastIndex + 1,
     );
