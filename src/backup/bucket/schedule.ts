@@ -171,7 +171,7 @@ export class ScheduledBackups {
     return node === nodeName || atMs > nowMs + CLOCKS_MS ? 0 : atMs + RUNNING_MS - nowMs;
   }
 
-  /** Ends the wait of removed records if the newest backup has them, whoever took it. False if that has failed. */
+  /** Marks removed records as backed up if the newest backup of any member has them. Returns false if the mark was not stored. */
   async #maybeMark(lastIndex: number): Promise<boolean> {
     const { awaited, markBackup } = this.#parts;
     return lastIndex < (awaited()?.index ?? Infinity) || markBackup(lastIndex);

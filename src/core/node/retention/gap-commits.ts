@@ -19,7 +19,7 @@ const DELAY = millis(1000);
 const GROUP_PAUSE = millis(1);
 /** The search for a gap's start goes back over at most this many markers. */
 const MARKERS_MAX = 1024;
-/** So many offsets fit into one commit, whatever their metadata. */
+/** The most offsets in one commit. They fit even with the longest metadata. */
 const COMMIT_OFFSETS = 200;
 
 /** Offsets that only markers have. */
@@ -77,7 +77,7 @@ export class GapCommits implements Duty {
     }
   }
 
-  /** False if it must be tried again. */
+  /** Moves the group past the gaps that it has reached. Returns false if it must be tried again. */
   *#visitGroup(name: string): Task<boolean> {
     for (const { offset, partition } of this.#findKafkaOffsets(name).flatMap(([, own]) => own)) {
       const { endOffset } = this.#context.replica.state.topics.committedRecords(partition);
