@@ -22,6 +22,7 @@ import type { LogIndex, NodeId } from "../core/base/ids.ts";
 import type { Founding } from "../core/entries/founding.ts";
 import type { BackupFinding } from "../core/node/protocol.ts";
 import { BACKUP_RUNS } from "../core/node/requests/backups.ts";
+import { isMarkedAsCopy } from "../core/node/settings/copy-mark.ts";
 import type { NodeStatus } from "../core/ports/client-requests.ts";
 import type { Telemetry } from "../core/ports/telemetry.ts";
 import { describeError } from "../terminal/exit.ts";
@@ -170,6 +171,7 @@ export class AgentBackups {
       },
       awaited: () => status().awaitedBackup ?? null,
       markBackup,
+      isCopy: () => isMarkedAsCopy(status().settings ?? {}),
       notice: (notice) => this.#telemetry.notice(notice),
       time: {
         now: Date.now,

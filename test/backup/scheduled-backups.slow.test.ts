@@ -49,6 +49,7 @@ function start(
     keepMs = null as number | null,
     promotion = null as Promotion | null,
     log = first,
+    isCopy = false,
     atPart = () => undefined as void | Promise<void>,
   } = {},
 ): Member {
@@ -61,6 +62,7 @@ function start(
       nodeName: name,
       founding: () => log.founding,
       promotion: () => promotion,
+      isCopy: () => isCopy,
       take: (bucket, received) => {
         return takeBackup({
           bucket,
@@ -346,6 +348,17 @@ test("a copy with a shorter backup-keep deletes nothing until its original has b
   store.nowMs += 24 * HOUR_MS;
   await pass(2 * HOUR_MS);
   expect(said(copy)).toContain("backups-deleted");
+});
+
+test("a cluster that is marked as a copy deletes none of its stopped original's backups", async () => {
+  const original = start("n1", { keepMs: HOUR_MS });
+  await pass(2 * HOUR_MS);
+  original.role = null;
+  const taken = await backups();
+  const copy = start("n2", { keepMs: HOUR_MS, isCopy: true });
+  await pass(52 * HOUR_MS);
+  expect(said(copy)).toContain("backup-stored");
+  expect(await backups()).toEqual(expect.arrayContaining(taken));
 });
 
 // ---- clusters that were restored or recovered, at the same path ----

@@ -50,6 +50,8 @@ export interface ScheduledParts {
   readonly awaited: () => AwaitedBackup | null;
   /** Tells the members that a stored backup has the log up to this entry. False if that has failed. */
   readonly markBackup: (lastIndex: number) => Promise<boolean>;
+  /** Whether the log says that the cluster was started from copies. Its original may need the old backups. */
+  readonly isCopy?: () => boolean;
   readonly notice: (notice: Notice) => void;
   readonly time: ScheduleTime;
 }
@@ -215,7 +217,7 @@ export class ScheduledBackups {
       // Not deleted: backups need no permission to delete.
       await this.#note(0);
     }
-    await this.#prune();
+    if (this.#parts.isCopy?.() !== true) await this.#prune();
   }
 
   async #prune(): Promise<void> {
