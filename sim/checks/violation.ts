@@ -55,6 +55,8 @@ export const PROPERTIES = {
   "object-true":
     "A listed object is in the store, has the committed frames, and was read by a second member.",
   "object-stays": "An object is deleted only when it has been dead for the grace.",
+  "backup-keeps-objects":
+    "The objects of a backup by hand stay, unless an operator has said for how long.",
   "object-encrypted":
     "A cluster that encrypts uploads no record in the clear, and lists only objects with its key.",
   "object-blamed": "A read fails for a damaged object only if it needs one, and names it.",

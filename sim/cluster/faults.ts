@@ -257,6 +257,7 @@ export class Faults {
       case "store-outage":
       case "locked-objects":
       case "slow-store":
+      case "store-clock-step":
       case "damaged-object":
         this.#beginInStore(fault);
         return;
@@ -304,10 +305,12 @@ export class Faults {
     }
   }
 
-  #beginInStore(fault: PlannedStoreFault): void {
+  #beginInStore(fault: PlannedStoreFault | Planned<"store-clock-step">): void {
     const { store } = this.#parts;
     const node = "node" in fault && fault.node !== null ? this.find(fault.node).name : null;
-    if (store !== null) this.#common.endLater(fault, beginStoreFault(store, fault, node));
+    if (store === null) return;
+    if (fault.kind === "store-clock-step") store.aheadMs += fault.byMs;
+    else this.#common.endLater(fault, beginStoreFault(store, fault, node));
   }
 
   #beginCrash({ node, how, effect, downMs }: PlannedCrash): void {

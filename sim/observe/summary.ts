@@ -51,6 +51,7 @@ const FAULT_WORDS: Readonly<Record<PlannedFault["kind"], string | null>> = {
   "slow-reads": "slow disk reads",
   "slow-store": "a slow object store",
   stop: "a clean stop",
+  "store-clock-step": "a step of the object store's clock",
   "store-outage": "an outage of the object store",
   storm: "a burst of message loss",
   unanswered: "connection attempts that hang",
@@ -81,7 +82,7 @@ const ACTIVITIES: Readonly<Record<string, readonly WorkKind[]>> = {
   "changes of access rights": ["rights", "kafka-logins"],
   "fences and cursors": ["fence", "topic-fence", "commit-cursor", "fenced-writer"],
   "deletion of old records": ["trim", "topic-trim"],
-  backups: ["backup"],
+  backups: ["backup", "backup-keeper"],
   "restores of topics": ["topic-restorer"],
   "leadership transfers": ["transfer"],
   "membership changes": [

@@ -143,6 +143,8 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("fenced-writer"), ...common }),
   /** Each time it restores a topic, in runs that are killed or overlap, while a client tries to use it. */
   z.strictObject({ kind: z.literal("topic-restorer"), ...common }),
+  /** Takes a backup by hand at any member, keeps it for good, and then deletes or empties its topic. */
+  z.strictObject({ kind: z.literal("backup-keeper"), ...common, topic }),
   /** Each time it calls Produce a few times at every member, and cancels some of the calls. */
   z.strictObject({ kind: z.literal("single-records"), ...common }),
   /** Each time they hold all memory for responses at every node, for up to half a second. */

@@ -3,6 +3,7 @@
 
 import type { LogIndex } from "../../../src/core/base/ids.ts";
 import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { printOf } from "../raft/lineage.ts";
 import { type Finding, violated } from "../violation.ts";
@@ -48,6 +49,39 @@ export function findMisplacedGroup(
     }
   }
   return null;
+}
+
+/** The offsets that clients have asked to commit, by group. */
+export class RequestedCommits {
+  readonly #requested = new Set<string>();
+
+  offered(request: ClientRequest): void {
+    const control = request.kind === "append" ? request.draft.control : null;
+    if (control?.kind !== "group" || control.change.kind !== "commit") return;
+    const { group, offsets } = control.change;
+    for (const { partition, offset } of offsets)
+      this.#requested.add(`${partition} ${offset} ${group}`);
+  }
+
+  /** Finds a commit after the restore that no client has asked for, and that passes a record. */
+  findSkip({ committed, groups }: GroundTruth, lastIndex: LogIndex): Finding | null {
+    const batches = recordsIn(committed.heads);
+    for (const { control, index } of committed.heads.slice(lastIndex)) {
+      if (control?.kind !== "group" || control.change.kind !== "commit") continue;
+      const { group, offsets } = control.change;
+      for (const { partition, offset: to } of offsets) {
+        if (this.#requested.has(`${partition} ${to} ${group}`)) continue;
+        const from = groups.at(group, index - 1)?.offsets.get(partition) ?? 0;
+        const skipped = batches.find(
+          ({ id, offset, count }) => id === partition && offset + count > from && offset < to,
+        );
+        if (skipped === undefined) continue;
+        const first = `entry ${index} moves the group ${group} from offset ${from} to ${to}, unasked`;
+        return violated("restore-keeps-groups", first, `that skips ${printOf(skipped.head)}`);
+      }
+    }
+    return null;
+  }
 }
 
 function recordsIn(heads: readonly EntryHead[]) {

@@ -62,12 +62,17 @@ export class StoredObjects extends Checker {
       this.#written.set(name, { bytes, by: nameOf(0), isReadByOther: true, isDeleted: false });
   }
 
+  /** The time of the run, with the rests that the store has seen pass. */
+  get #nowMs(): number {
+    return this.stage.now / 1000 + (this.stage.store?.aheadMs ?? 0);
+  }
+
   afterTurn(): void {
     const { committed, topics, safety } = this.#truth;
     if (this.#committedAtMs.length > committed.lastIndex) return;
     while (this.#committedAtMs.length <= committed.lastIndex) {
       this.#checkSwitchedOff(this.#committedAtMs.length);
-      this.#committedAtMs.push(this.stage.now / 1000);
+      this.#committedAtMs.push(this.#nowMs);
     }
     this.#wasAlone ||= safety.memberships.committed?.voters.length === 1;
     const { objects } = topics.offload;
@@ -187,7 +192,7 @@ export class StoredObjects extends Checker {
     }
     // A deletion by the cluster before a restore may arrive late.
     if (!this.#written.has(name)) return;
-    const deadMs = Math.ceil(this.stage.now / 1000 - (this.#committedAtMs[object.diedIndex] ?? 0));
+    const deadMs = Math.ceil(this.#nowMs - (this.#committedAtMs[object.diedIndex] ?? 0));
     let keepMs = Infinity;
     for (let index = object.diedIndex; index <= committed.lastIndex; index++)
       keepMs = Math.min(keepMs, topics.settingAt("offload-keep-ms", index as LogIndex));
