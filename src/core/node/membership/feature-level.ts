@@ -1,5 +1,6 @@
 // The cluster's feature level (src/core/base/features.ts). The gate raises an older log to BASE_LEVEL.
-// An operator asks for any later level, and all members must be up and accept it.
+// An operator asks for any later level, and all members must be up and accept it. A new cluster begins
+// at the highest level that all its members accept.
 
 import type { Fault } from "../../base/faults.ts";
 import { BASE_LEVEL, FEATURE_LEVEL_MAX } from "../../base/features.ts";
@@ -10,6 +11,7 @@ import type { State } from "../../state/state.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import type { Links } from "../links/links.ts";
+import type { NodeOptions } from "../protocol.ts";
 
 export class FeatureLevel implements Duty {
   readonly #context: NodeContext;
@@ -47,15 +49,21 @@ export class FeatureLevel implements Duty {
     const { latestFeatureLevel, membership } = this.#context.replica.state;
     if (latestFeatureLevel >= level) return null;
     const lacking = membership.members.filter(
-      ({ id }) => levelOf(this.#context, this.#links, id) < level,
+      ({ id }) => findAcceptedLevel(this.#context, this.#links, id) < level,
     );
     const nodes = lacking.map(({ id }) => nameOf(id)).join(", ");
     return nodes === "" ? null : { code: "feature-unavailable", level, nodes };
   }
 }
 
-function levelOf(context: NodeContext, links: Links, id: MemberId): number {
-  if (id === context.replica.self) return FEATURE_LEVEL_MAX;
+/** The highest level that this node accepts. */
+export function acceptedLevel({ featureLevelMax }: Pick<NodeOptions, "featureLevelMax">): number {
+  return featureLevelMax ?? FEATURE_LEVEL_MAX;
+}
+
+/** The highest level that a member accepts; 0 while no link to it is up. */
+export function findAcceptedLevel(context: NodeContext, links: Links, id: MemberId): number {
+  if (id === context.replica.self) return acceptedLevel(context.options);
   const greeting = links.greetings.find(({ member }) => member === id);
   return greeting?.clusterInfo?.levels?.accepted ?? 0;
 }
