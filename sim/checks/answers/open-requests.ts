@@ -4,7 +4,7 @@
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import type { Instant, NodeId, RequestId } from "../../../src/core/base/ids.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
-import { FORWARD } from "../../../src/core/node/wire/forward-wire.ts";
+import { isForwardType } from "../../../src/core/node/wire/forward-wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
@@ -144,7 +144,7 @@ export class OpenRequests extends Checker {
 
   /** The node does not learn whether its link has taken a frame. */
   frameRefused(from: Computer, frame: FrozenBytes): void {
-    if (frame[1] === FORWARD) this.#lifeOf(from).forwardedAt = this.#now;
+    if (isForwardType(frame[1])) this.#lifeOf(from).forwardedAt = this.#now;
   }
 
   /** The follower has tried to pass a change on, and that message or its answer may be lost. */

@@ -6,7 +6,7 @@ import type { Fault } from "../../../src/core/base/faults.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
-import { FORWARD } from "../../../src/core/node/wire/forward-wire.ts";
+import { isForwardType } from "../../../src/core/node/wire/forward-wire.ts";
 import { HELLO } from "../../../src/core/node/wire/wire.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
@@ -52,7 +52,7 @@ export class ExplainedSymptoms extends Checker {
 
   /** A short link drops frames under load. Hellos, and changes that are passed to the leader, are not sent again. */
   frameRefused(_from: Computer, frame: FrozenBytes): void {
-    if (frame[1] === FORWARD || frame[1] === HELLO) this.#inject(["network"]);
+    if (isForwardType(frame[1]) || frame[1] === HELLO) this.#inject(["network"]);
   }
 
   offered({ name }: Computer, request: ClientRequest): void {

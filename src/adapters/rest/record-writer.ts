@@ -1,23 +1,30 @@
-// Writes records as JSON, as fast as the client reads. A large record leaves in pieces, so its base64
-// and its JSON never exist whole.
+// Writes records as JSON, as fast as the client reads. A large record leaves in pieces, so its
+// JSON never exists whole.
 
+import { isUtf8 } from "node:buffer";
 import type { ServerResponse } from "node:http";
 import type { Caller } from "../../api/service/caller.ts";
 import type { ConsumeSink } from "../../api/service/log-service.ts";
 import type { Responses } from "../../api/service/memory/responses.ts";
 import type { ConsumedRecord } from "../../api/service/reads/records.ts";
+import { isJson } from "./json-text.ts";
+import type { Format } from "./rest-requests.ts";
 
 /** A multiple of three, so that the base64 of the slices can be joined. */
 const SLICE_BYTES = 3 * 64 * 1024;
 
-/** JSON text, or bytes that stand for their base64. */
-type Part = string | Uint8Array;
+/** JSON text, or bytes that have yet to be encoded. */
+type Part = string | { readonly bytes: Buffer; readonly format: Format };
+
+type Content = Pick<ConsumedRecord, "value" | "isNull">;
 
 export class RecordWriter implements ConsumeSink {
   readonly #response: ServerResponse;
   readonly #responses: Responses | null;
+  readonly #format: Format;
 
-  constructor(response: ServerResponse, { responses }: Caller) {
+  constructor(response: ServerResponse, { responses }: Caller, format: Format) {
+    this.#format = format;
     this.#responses = responses;
     this.#response = response;
   }
@@ -25,10 +32,10 @@ export class RecordWriter implements ConsumeSink {
   /** Answers with one record. */
   async answer(record: ConsumedRecord): Promise<void> {
     const parts: Part[] = ['{"record":'];
-    addRecord(parts, record, "}\n");
-    const length = parts.reduce((sum, part) => sum + countBytes(part), 0);
+    addRecord(parts, record, this.#format, "}\n");
+    const length = countBytes(parts);
     this.#response.setHeader("content-type", "application/json");
-    this.#response.setHeader("content-length", length);
+    if (length !== null) this.#response.setHeader("content-length", length);
     await this.#send(encodeInPieces(parts));
     this.#response.end();
   }
@@ -36,9 +43,15 @@ export class RecordWriter implements ConsumeSink {
   /** Writes a line for each record. */
   write(records: readonly ConsumedRecord[]): Promise<void> | null {
     this.#beginLines();
-    const parts: Part[] = [];
-    for (const record of records) addRecord(parts, record, "\n");
-    return this.#send(encodeInPieces(parts));
+    return this.#send(encodeInPieces(this.#toLines(records)));
+  }
+
+  *#toLines(records: readonly ConsumedRecord[]): Generator<Part> {
+    for (const record of records) {
+      const parts: Part[] = [];
+      addRecord(parts, record, this.#format, "\n");
+      yield* parts;
+    }
   }
 
   end(): void {
@@ -73,37 +86,90 @@ function drained(response: ServerResponse): Promise<void> {
   });
 }
 
-function addRecord(parts: Part[], record: ConsumedRecord, after: string): void {
-  const { offset, timestampMs, value, key, headers = [], isNull, createdMs } = record;
-  parts.push('{"value":"', value, `","offset":${offset},"timestampMs":${timestampMs}`);
-  if (key !== undefined) parts.push(',"key":"', key, '"');
-  for (const [nth, header] of headers.entries()) {
-    const begin = `${nth === 0 ? ',"headers":[' : ","}{"name":${JSON.stringify(header.name)}`;
-    const end = `"${formatField("isNull", header.isNull)}}${nth === headers.length - 1 ? "]" : ""}`;
-    parts.push(`${begin},"value":"`, header.value, end);
+function addRecord(parts: Part[], record: ConsumedRecord, wanted: Format, after: string): void {
+  const { offset, timestampMs, key, headers = [], isNull, createdMs } = record;
+  const format = findFormat(record, wanted);
+  const keyFormat = format === "json" ? "text" : format;
+  parts.push('{"value":');
+  addValue(parts, record, format);
+  parts.push(`,"offset":${offset},"timestampMs":${timestampMs}`);
+  if (key !== undefined) {
+    parts.push(',"key":');
+    addValue(parts, { value: key }, keyFormat);
   }
-  parts.push(`${formatField("isNull", isNull)}${formatField("createdMs", createdMs)}}${after}`);
+  for (const [nth, header] of headers.entries()) {
+    parts.push(
+      `${nth === 0 ? ',"headers":[' : ","}{"name":${JSON.stringify(header.name)},"value":`,
+    );
+    addValue(parts, header, keyFormat);
+    parts.push(`${formatField("isNull", header.isNull)}}${nth === headers.length - 1 ? "]" : ""}`);
+  }
+  const own = format === wanted ? "" : `,"format":"${format}"`;
+  parts.push(
+    `${formatField("isNull", isNull)}${formatField("createdMs", createdMs)}${own}}${after}`,
+  );
+}
+
+function addValue(parts: Part[], { value, isNull }: Content, format: Format): void {
+  const bytes = asBuffer(value);
+  if (isNull === true && format !== "base64") parts.push("null");
+  else if (format === "json") parts.push({ bytes, format });
+  else parts.push('"', { bytes, format }, '"');
+}
+
+/** The wanted format, or the nearest one that shows all bytes of the record. */
+function findFormat({ value, isNull, key, headers = [] }: ConsumedRecord, wanted: Format): Format {
+  if (wanted === "base64") return wanted;
+  const isText = isUtf8(value) && (!key || isUtf8(key)) && headers.every((h) => isUtf8(h.value));
+  if (!isText) return "base64";
+  if (wanted === "text" || isNull === true) return wanted;
+  // A stored "null" would look like a value that deletes its key.
+  const isNullText = value.length < 100 && `${asBuffer(value)}`.trim() === "null";
+  return isJson(asBuffer(value)) && !isNullText ? "json" : "text";
+}
+
+function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 function formatField(name: string, value: boolean | number | undefined): string {
   return value === undefined ? "" : `,"${name}":${value}`;
 }
 
-function countBytes(part: Part): number {
-  return typeof part === "string" ? Buffer.byteLength(part) : 4 * Math.ceil(part.length / 3);
+/** The length of the parts, if that is known without encoding them. */
+function countBytes(parts: readonly Part[]): number | null {
+  let length = 0;
+  for (const part of parts) {
+    if (typeof part === "string") length += Buffer.byteLength(part);
+    else if (part.format === "base64") length += 4 * Math.ceil(part.bytes.length / 3);
+    else return null;
+  }
+  return length;
 }
 
-function* encodeInPieces(parts: readonly Part[]): Generator<string> {
+function* encodeInPieces(parts: Iterable<Part>): Generator<string> {
   let text = "";
   for (const part of parts) {
-    if (typeof part === "string") text += part;
-    else
-      for (let at = 0; at < part.length; at += SLICE_BYTES) {
-        text += part.subarray(at, at + SLICE_BYTES).toBase64();
-        if (text.length < SLICE_BYTES) continue;
-        yield text;
-        text = "";
-      }
+    for (const slice of typeof part === "string" ? [part] : encodeInSlices(part)) {
+      text += slice;
+      if (text.length < SLICE_BYTES) continue;
+      yield text;
+      text = "";
+    }
   }
   yield text;
+}
+
+function* encodeInSlices({ bytes, format }: Exclude<Part, string>): Generator<string> {
+  // An escape makes six bytes of one.
+  const sliceBytes = format === "text" ? SLICE_BYTES / 4 : SLICE_BYTES;
+  for (let at = 0, end = 0; at < bytes.length; at = end) {
+    end = at + sliceBytes;
+    // A slice of text must not end within a character.
+    while (format !== "base64" && ((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
+    const slice = bytes.toString(format === "base64" ? "base64" : "utf8", at, end);
+    if (format === "text") yield JSON.stringify(slice).slice(1, -1);
+    // Valid JSON has line breaks only between its tokens.
+    else yield format === "json" ? slice.replace(/[\r\n]/g, " ") : slice;
+  }
 }

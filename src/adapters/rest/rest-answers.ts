@@ -11,6 +11,8 @@ export class HttpRefusal {
   readonly status: number;
   readonly error: HttpError;
   readonly headers: Readonly<Record<string, string>>;
+  /** For a batch that was appended in part: the place of each record, or null. */
+  readonly records: readonly unknown[] | undefined;
 
   constructor(
     status: number,
@@ -18,10 +20,12 @@ export class HttpRefusal {
     message: string,
     headers: Readonly<Record<string, string>> = {},
     facts: HttpError["facts"] = {},
+    records?: readonly unknown[],
   ) {
     this.status = status;
     this.error = { code, reason, message, facts };
     this.headers = headers;
+    this.records = records;
   }
 }
 
@@ -30,7 +34,11 @@ export const MALFORMED = [GRPC.invalidArgument, "MALFORMED"] as const;
 export const TOO_LARGE = [GRPC.invalidArgument, "RECORD_TOO_LARGE"] as const;
 export const PERMISSION_DENIED = [GRPC.permissionDenied, "PERMISSION_DENIED"] as const;
 export const TOO_LATE = [GRPC.deadlineExceeded, "DEADLINE_EXCEEDED"] as const;
-export const PRECONDITION_FAILED = [GRPC.failedPrecondition, "PRECONDITION_FAILED"] as const;
+export const CHANGED: HttpRefusal = new HttpRefusal(
+  412,
+  [GRPC.failedPrecondition, "PRECONDITION_FAILED"],
+  "If-Match or If-None-Match does not hold",
+);
 
 /** HTTP demands a challenge with each 401. There is no standard name for a client certificate. */
 const CHALLENGE = 'ClientCertificate realm="cairn"';
@@ -54,7 +62,10 @@ export function answerError(
 ): void {
   if (response.destroyed) return;
   const { status, error } = why instanceof HttpRefusal ? why : httpAnswerOf(why);
-  const body = JSON.stringify({ error });
+  const body = JSON.stringify({
+    error,
+    records: why instanceof HttpRefusal ? why.records : undefined,
+  });
   if (response.headersSent) {
     // Records were sent already: the last line is the error.
     response.end(`${body}\n`);

@@ -37,7 +37,8 @@ export class BodyReader {
   /** The oldest first. */
   readonly #arriving = new Set<Arriving>();
   #bytes = 0;
-  #unpackingBytes = 0;
+  /** Of the bodies that are being decompressed or used. */
+  #heldBytes = 0;
 
   constructor({ bodyBytesMax, bodiesBytesMax, recordBytesMax = bodyBytesMax }: BodyLimits) {
     this.#limits = { bodyBytesMax: Math.min(bodyBytesMax, bodiesBytesMax), bodiesBytesMax };
@@ -47,12 +48,28 @@ export class BodyReader {
         : ["record-bytes-max", recordBytesMax];
   }
 
-  /** The memory of the bodies that are being received or decompressed. */
+  /** The memory of the bodies that are being received, decompressed or used. */
   get bytes(): number {
-    return this.#bytes + this.#unpackingBytes;
+    return this.#bytes + this.#heldBytes;
   }
 
-  async read(
+  /** Gives the body to `use`. It counts until that ends, because an append may wait for a leader. */
+  async read<Result>(
+    request: IncomingMessage,
+    response: ServerResponse,
+    use: (body: Buffer) => Promise<Result>,
+  ): Promise<Result | Fault | HttpRefusal> {
+    const body = await this.#readWhole(request, response);
+    if (!Buffer.isBuffer(body)) return body;
+    this.#heldBytes += body.length;
+    try {
+      return await use(body);
+    } finally {
+      this.#heldBytes -= body.length;
+    }
+  }
+
+  async #readWhole(
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<Buffer | Fault | HttpRefusal> {
@@ -113,7 +130,7 @@ export class BodyReader {
    */
   #makeRoom(bytes: number, body?: Arriving): boolean {
     const hasRoom = (): boolean =>
-      this.#bytes + this.#unpackingBytes + bytes <= this.#limits.bodiesBytesMax;
+      this.#bytes + this.#heldBytes + bytes <= this.#limits.bodiesBytesMax;
     if (hasRoom()) return true;
     const slow = [...this.#arriving].filter(({ pace }) => pace.isSlow(nowMicros()));
     // A slow body displaces only newer ones.
@@ -125,7 +142,7 @@ export class BodyReader {
   async #unpack(packed: Buffer): Promise<Buffer | Fault | HttpRefusal> {
     const { bodyBytesMax } = this.#limits;
     if (!this.#makeRoom(bodyBytesMax)) return BUSY;
-    this.#unpackingBytes += bodyBytesMax;
+    this.#heldBytes += bodyBytesMax;
     try {
       return await unpack(packed, { maxOutputLength: bodyBytesMax });
     } catch (error) {
@@ -133,7 +150,7 @@ export class BodyReader {
         ? this.#tooLarge("is too long when it is unpacked")
         : new HttpRefusal(400, MALFORMED, "malformed request: the body is not gzip");
     } finally {
-      this.#unpackingBytes -= bodyBytesMax;
+      this.#heldBytes -= bodyBytesMax;
     }
   }
 

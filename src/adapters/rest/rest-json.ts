@@ -4,121 +4,179 @@ import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
+import { isJson, parseScalar, splitArray, splitObject } from "./json-text.ts";
+import {
+  BATCH_RECORDS_MAX,
+  type Format,
+  isFault,
+  malformed,
+  parseFormat,
+} from "./rest-requests.ts";
 
-import { isFault, malformed } from "./rest-requests.ts";
-
-/**
- * Fields of a record in a request. The log assigns the offset and the time, so these are ignored.
- */
-const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs", "offset", "timestampMs"];
+/** Fields of a record in a request. The log assigns the offset and the time, so these are ignored. */
+const RECORD_FIELDS: readonly string[] = [
+  "value",
+  "key",
+  "headers",
+  "isNull",
+  "createdMs",
+  "format",
+  "offset",
+  "timestampMs",
+];
+const HEADER_FIELDS: readonly string[] = ["name", "value", "isNull"];
 const QUOTED_NAME_MAX = 100;
-const HEADER_FIELDS = ["name", "value", "isNull"];
-/** A valid body has one array, and an object for each header. A few more get a more exact message. */
-const ARRAYS_MAX = 1000;
-const OBJECTS_MAX = APPEND_RECORDS_MAX + 1000;
-const [QUOTE, BACKSLASH, BRACKET, BRACE] = Buffer.from('"\\[{');
+const BYTE_ORDER_MARK = Buffer.from("\ufeff");
+const NO_BYTES = new Uint8Array(0);
+const NULL = Buffer.from("null");
 
-/** `{"record":{"value":"<base64>"}}`, optionally with a key and headers. */
-export function produceBodyOf(body: Buffer): NewRecord | Fault {
-  const object = objectOf(body, ["record"]);
-  if ("code" in object) return object;
-  const { record } = object.fields;
-  if (!isObject(record)) return malformed('expected {"record":{"value":"<base64>"}}');
-  const unknown = validateFields(record, RECORD_FIELDS, "record.");
-  if (unknown !== null) return unknown;
-  const value = bytesOf("record.value", record["value"] ?? "");
-  if (isFault(value)) return value;
-  // Go writes an absent key as null.
-  const key = isAbsent(record["key"]) ? null : bytesOf("record.key", record["key"]);
-  if (key !== null && isFault(key)) return key;
-  const headers = headersOf(record["headers"] ?? []);
-  if (isFault(headers)) return headers;
-  const isNull = record["isNull"] ?? (record["value"] === null || undefined);
-  const createdMs = record["createdMs"] ?? undefined;
-  if (isNull !== undefined && typeof isNull !== "boolean")
-    return malformed("record.isNull: expected true or false");
-  if (createdMs !== undefined && !isCount(createdMs))
-    return malformed("record.createdMs: expected milliseconds since 1970");
-  return withExtras({ value, ...(key === null ? {} : { key }), headers }, isNull, createdMs);
+/** The text of each field's value. */
+type Fields = ReadonlyMap<string, Buffer>;
+
+export interface AppendBody {
+  readonly records: readonly NewRecord[];
+  /** Whether the records came as a list. The answer is then a list, too. */
+  readonly isBatch: boolean;
 }
 
-function headersOf(list: unknown): readonly RecordHeader[] | Fault {
-  const what = 'record.headers: expected [{"name":"...","value":"<base64>"}]';
-  if (!Array.isArray(list) || list.length > APPEND_RECORDS_MAX) return malformed(what);
+/** Parses `{"record":…}` or `{"records":[…]}`. `format` applies to records that name none. */
+export function parseAppendBody(body: Buffer, format: Format): AppendBody | Fault {
+  const fields = parseBody(body, ["record", "records"]);
+  if (isFault(fields)) return fields;
+  const [one, many] = [findGiven(fields, "record"), findGiven(fields, "records")];
+  if (one !== undefined && many === undefined) {
+    const record = parseRecord(one, "record", format);
+    return isFault(record) ? record : { records: [record], isBatch: false };
+  }
+  const items = one === undefined && many !== undefined ? splitArray(many) : null;
+  if (items === null) return malformed('expected {"record":{"value":…}} or {"records":[…]}');
+  const records: NewRecord[] = [];
+  let headerCount = 0;
+  for (const item of items) {
+    if (records.length === BATCH_RECORDS_MAX)
+      return malformed(`records: more than ${BATCH_RECORDS_MAX}; send several requests`);
+    const record = parseRecord(item, `records[${records.length}]`, format);
+    if (isFault(record)) return record;
+    records.push(record);
+    headerCount += record.headers?.length ?? 0;
+    if (headerCount > APPEND_RECORDS_MAX)
+      return malformed(`records: more than ${APPEND_RECORDS_MAX} headers in all`);
+  }
+  return { records, isBatch: true };
+}
+
+function parseRecord(json: Buffer, path: string, usual: Format): NewRecord | Fault {
+  const fields = parseFields(json, RECORD_FIELDS, `${path}.`);
+  if (fields === null) return malformed(`${path}: expected {"value":…}`);
+  if (isFault(fields)) return fields;
+  const named = findGiven(fields, "format");
+  const format = named === undefined ? usual : parseFormat(`${path}.format`, parseScalar(named));
+  if (isFault(format)) return format;
+  const content = parseContent(fields, path, format);
+  if (isFault(content)) return content;
+  // Only the value is JSON. A key in quotes would go to another partition than with other clients.
+  const keyFormat = format === "json" ? "text" : format;
+  const givenKey = findGiven(fields, "key");
+  const key = givenKey && parseBytes(givenKey, `${path}.key`, keyFormat);
+  if (isFault(key)) return key;
+  const headers = parseHeaders(findGiven(fields, "headers"), `${path}.headers`, keyFormat);
+  if (isFault(headers)) return headers;
+  const time = findGiven(fields, "createdMs");
+  const createdMs = time && parseScalar(time);
+  if (time !== undefined && !isCount(createdMs))
+    return malformed(`${path}.createdMs: expected milliseconds since 1970`);
+  const record = { value: content.value, ...(key && { key }), headers };
+  return withExtras(record, content.isNull, createdMs as number | undefined);
+}
+
+function parseHeaders(
+  json: Buffer | undefined,
+  path: string,
+  format: Format,
+): readonly RecordHeader[] | Fault {
+  const wrong = malformed(`${path}: expected [{"name":"…","value":"…"}]`);
+  const items = json === undefined ? [] : splitArray(json);
+  if (items === null) return wrong;
   const headers: RecordHeader[] = [];
-  for (const header of list as unknown[]) {
-    if (!isObject(header) || typeof header["name"] !== "string") return malformed(what);
-    const unknown = validateFields(header, HEADER_FIELDS, "record.headers.");
-    if (unknown !== null) return unknown;
-    if (typeof (header["isNull"] ?? false) !== "boolean")
-      return malformed("record.headers.isNull: expected true or false");
-    const value = bytesOf("record.headers.value", header["value"] ?? "");
-    if (isFault(value)) return value;
-    headers.push({
-      name: header["name"],
-      value,
-      ...((header["isNull"] ?? header["value"] === null) === true && { isNull: true }),
-    });
+  for (const item of items) {
+    if (headers.length === APPEND_RECORDS_MAX)
+      return malformed(`${path}: more than ${APPEND_RECORDS_MAX}`);
+    const fields = parseFields(item, HEADER_FIELDS, `${path}.`) ?? wrong;
+    if (isFault(fields)) return fields;
+    const name = parseScalar(fields.get("name") ?? NULL);
+    if (typeof name !== "string") return wrong;
+    const content = parseContent(fields, path, format);
+    if (isFault(content)) return content;
+    headers.push({ name, value: content.value, ...(content.isNull && { isNull: true }) });
   }
   return headers;
 }
 
-function bytesOf(name: string, text: unknown): Uint8Array | Fault {
+/** The fields `value` and `isNull` of a record or a header. */
+function parseContent(
+  fields: Fields,
+  path: string,
+  format: Format,
+): { readonly value: Uint8Array; readonly isNull: boolean | undefined } | Fault {
+  const [given, mark] = [findGiven(fields, "value"), findGiven(fields, "isNull")];
+  const value = given === undefined ? NO_BYTES : parseBytes(given, `${path}.value`, format);
+  if (isFault(value)) return value;
+  if (mark === undefined)
+    return { value, isNull: (given === undefined && fields.has("value")) || undefined };
+  const isNull = parseScalar(mark);
+  if (typeof isNull !== "boolean") return malformed(`${path}.isNull: expected true or false`);
+  return { value, isNull };
+}
+
+function parseBytes(json: Buffer, path: string, format: Format): Uint8Array | Fault {
+  if (format === "json") return json;
+  const text = parseScalar(json);
+  if (format === "text") {
+    if (typeof text === "string" && text.isWellFormed()) return Buffer.from(text);
+    return malformed(`${path}: expected a string of Unicode characters`);
+  }
   if (typeof text === "string" && isBase64(text)) return Buffer.from(text, "base64");
-  return malformed(`${name}: expected base64 text`);
+  return malformed(`${path}: expected base64 text, or add ?format=text or ?format=json`);
 }
 
-/** `{"offset":N}`. Without an offset it is 0. */
-export function consumeBodyOf(body: Buffer): number | Fault {
-  const object = objectOf(body, ["offset"]);
-  if ("code" in object) return object;
-  const offset = object.fields["offset"] ?? 0;
-  return typeof offset === "number" && Number.isSafeInteger(offset) && offset >= 0
-    ? offset
-    : malformed("offset: expected a whole number");
+/** Parses `{"offset":N}`. Without an offset it is 0. */
+export function parseConsumeBody(body: Buffer): number | Fault {
+  const fields = parseBody(body, ["offset"]);
+  if (isFault(fields)) return fields;
+  const given = findGiven(fields, "offset");
+  const offset = given === undefined ? 0 : parseScalar(given);
+  return isCount(offset) ? offset : malformed("offset: expected a whole number");
 }
 
-type Fields = Readonly<Record<string, unknown>>;
-
-/** Refuses an unknown field, because ignoring a misspelt or misplaced one would store another record. */
-function validateFields(fields: Fields, known: readonly string[], path = ""): Fault | null {
-  const unknown = Object.keys(fields).find((name) => !known.includes(name));
-  if (unknown === undefined) return null;
-  const name = unknown.slice(0, QUOTED_NAME_MAX);
-  return malformed(`${path}${name}: no such field; the fields here are ${known.join(", ")}`);
+function parseBody(body: Buffer, known: readonly string[]): Fields | Fault {
+  const json = body.subarray(0, 3).equals(BYTE_ORDER_MARK) ? body.subarray(3) : body;
+  const fields = isJson(json) ? parseFields(json, known, "") : null;
+  return fields ?? malformed("the body is not a JSON object");
 }
 
-function objectOf(body: Buffer, known: readonly string[]): { readonly fields: Fields } | Fault {
-  if (hasTooManyContainers(body))
-    return malformed("the body has more arrays and objects than any request");
-  try {
-    const parsed: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
-    if (isObject(parsed)) return validateFields(parsed, known) ?? { fields: parsed };
-  } catch {
-    // Reported below.
+/**
+ * Returns null unless it is an object. Refuses an unknown or repeated field, because ignoring a misspelt
+ * or misplaced one would store another record.
+ */
+function parseFields(json: Buffer, known: readonly string[], path: string): Fields | Fault | null {
+  const members = splitObject(json);
+  if (members === null) return null;
+  const fields = new Map<string, Buffer>();
+  for (const [name, value] of members) {
+    if (fields.has(name)) return malformed(`${path}${name}: given more than once`);
+    if (!known.includes(name)) {
+      const quoted = name.slice(0, QUOTED_NAME_MAX);
+      return malformed(`${path}${quoted}: no such field; the fields here are ${known.join(", ")}`);
+    }
+    fields.set(name, value);
   }
-  return malformed("the body is not a JSON object");
+  return fields;
 }
 
-/** JSON.parse would build them all in one step, at some fifty times the size of their text. */
-function hasTooManyContainers(body: Buffer): boolean {
-  let [arrays, objects, isInText] = [0, 0, false];
-  for (let at = 0; at < body.length; at++) {
-    const byte = body[at];
-    if (byte === QUOTE) isInText = !isInText;
-    else if (isInText) at += byte === BACKSLASH ? 1 : 0;
-    else if (byte === BRACKET && ++arrays > ARRAYS_MAX) return true;
-    else if (byte === BRACE && ++objects > OBJECTS_MAX) return true;
-  }
-  return false;
-}
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-function isAbsent(value: unknown): value is undefined | null {
-  return value === undefined || value === null;
+/** A field's value, unless it is absent or null. Go writes an absent field as null. */
+function findGiven(fields: Fields, name: string): Buffer | undefined {
+  const value = fields.get(name);
+  return value?.equals(NULL) ? undefined : value;
 }
 
 /** Node's decoder ignores invalid characters, which would change the bytes. */

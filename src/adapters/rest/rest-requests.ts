@@ -2,38 +2,40 @@
 
 import type { Fault } from "../../core/base/faults.ts";
 
-/** A request without its body. */
-export type RestRequest =
-  | ({ readonly query: URLSearchParams } & (
-      | { readonly route: "POST /" }
-      | { readonly route: "GET /" }
-      | { readonly route: "GET /records" }
-      | { readonly route: "GET /records/{offset}"; readonly offset: string }
-      | { readonly route: "GET /topics" }
-    ))
-  | TopicRequest;
-
-/** A request about the records of a topic. */
-export type TopicRequest = { readonly topic: string; readonly query: URLSearchParams } & (
-  | { readonly route: "POST /topics/{topic}/records" }
-  | { readonly route: "GET /topics/{topic}/records" }
-  | { readonly route: "GET /topics/{topic}/records/{offset}"; readonly offset: string }
-);
-
 /** The parameters that the query of each route may have. */
-const PARAMETERS: Readonly<Record<RestRequest["route"], readonly string[]>> = {
-  "POST /": [],
-  "GET /": [],
-  "GET /records": ["from", "limit"],
-  "GET /records/{offset}": [],
+export const PARAMETERS = {
+  "POST /": ["format"],
+  "GET /": ["format"],
+  "GET /records": ["from", "limit", "waitMs", "format"],
+  "GET /records/{offset}": ["waitMs", "format"],
   "GET /topics": [],
-  "POST /topics/{topic}/records": ["partition"],
-  "GET /topics/{topic}/records": ["partition", "from", "limit"],
-  "GET /topics/{topic}/records/{offset}": ["partition"],
-};
+  "POST /topics/{topic}/records": ["partition", "format"],
+  "POST /topics/{topic}/values": ["partition", "key", "split"],
+  "GET /topics/{topic}/records": ["partition", "from", "limit", "waitMs", "format"],
+  "GET /topics/{topic}/records/{offset}": ["partition", "waitMs", "format"],
+  "GET /openapi.json": [],
+} as const satisfies Record<string, readonly (keyof Query)[]>;
+
+export type Route = keyof typeof PARAMETERS;
 
 /** All routes, by their names in the access table. */
-export const REST_ROUTES = Object.keys(PARAMETERS) as readonly RestRequest["route"][];
+export const REST_ROUTES = Object.keys(PARAMETERS) as readonly Route[];
+
+/** A request without its body. */
+export interface RestRequest {
+  readonly route: Route;
+  /** Absent on the routes of `default`. */
+  readonly topic?: string;
+  readonly offset?: string;
+  /** The query as it was sent. */
+  readonly search: string;
+}
+
+const MATCHERS = REST_ROUTES.map((route) => {
+  const [method, path] = route.split(" ") as [string, string];
+  const pattern = path.replace(".", "\\.").replace(/\{(\w+)\}/g, "(?<$1>[^/]+)");
+  return { route, method, pattern: new RegExp(`^${pattern}$`) };
+});
 
 const METHODS = ["GET", "HEAD", "POST"] as const;
 
@@ -44,27 +46,12 @@ const METHODS = ["GET", "HEAD", "POST"] as const;
 export function routeOf(method: string, target: string): RestRequest | null {
   const at = target.indexOf("?");
   const path = decoded(at < 0 ? target : target.slice(0, at));
-  const query = new URLSearchParams(at < 0 ? "" : target.slice(at + 1));
-  if (path === "/" && method === "POST") return { route: "POST /", query };
-  const ofTopic = topicRouteOf(method, path, query);
-  if (ofTopic !== null) return ofTopic;
-  if (method !== "GET" && method !== "HEAD") return null;
-  if (path === "/") return { route: "GET /", query };
-  if (path === "/topics") return { route: "GET /topics", query };
-  if (path === "/records") return { route: "GET /records", query };
-  const offset = /^\/records\/([^/]+)$/.exec(path)?.[1];
-  return offset === undefined ? null : { route: "GET /records/{offset}", offset, query };
-}
-
-function topicRouteOf(method: string, path: string, query: URLSearchParams): TopicRequest | null {
-  const [, topic, offset] = /^\/topics\/([^/]+)\/records(?:\/([^/]+))?$/.exec(path) ?? [];
-  if (topic === undefined) return null;
-  if (method === "GET" || method === "HEAD") {
-    if (offset === undefined) return { route: "GET /topics/{topic}/records", topic, query };
-    return { route: "GET /topics/{topic}/records/{offset}", topic, offset, query };
+  const search = at < 0 ? "" : target.slice(at + 1);
+  for (const each of MATCHERS) {
+    const match = each.method === (method === "HEAD" ? "GET" : method) && each.pattern.exec(path);
+    if (match) return { route: each.route, search, ...match.groups };
   }
-  const isAppend = method === "POST" && offset === undefined;
-  return isAppend ? { route: "POST /topics/{topic}/records", topic, query } : null;
+  return null;
 }
 
 function decoded(path: string): string {
@@ -82,42 +69,75 @@ export function methodsOf(target: string): string | null {
   return known.length === 0 ? null : [...known, "OPTIONS"].join(", ");
 }
 
-export function malformed(what: string): Fault {
-  return { code: "malformed", what };
+export const FORMATS = ["base64", "text", "json"] as const;
+/** How the bytes of a record are written in JSON. With "json", keys and headers are text. */
+export type Format = (typeof FORMATS)[number];
+
+export const LIMIT_DEFAULT = 1000;
+export const LIMIT_MAX = 1_000_000;
+/** The most records of one request. A record of three bytes takes a hundred times as much memory. */
+export const BATCH_RECORDS_MAX = 10_000;
+
+export interface Query {
+  readonly partition?: number;
+  /** Absent: the first record that was not trimmed. */
+  readonly from?: number;
+  readonly limit: number;
+  readonly waitMs: number;
+  readonly format: Format;
+  readonly key?: Uint8Array;
+  readonly split?: "lines";
+}
+
+const PARSERS: { readonly [Name in keyof Query]-?: (text: string) => Query[Name] | Fault } = {
+  partition: (text) => parseNumber("partition", text),
+  from: (text) => parseNumber("from", text),
+  limit: (text) => parseNumber("limit", text, LIMIT_MAX),
+  waitMs: (text) => parseNumber("waitMs", text),
+  format: (text) => parseFormat("format", text),
+  // An unset variable of a shell script must not give all records one key.
+  key: (text) => (text === "" ? malformed("key: it is empty") : Buffer.from(text)),
+  split: (text) => (text === "lines" ? text : malformed("split: expected lines")),
+};
+
+/** Refuses a parameter that the route does not know, or that is given twice. */
+export function parseQuery({ route, search }: RestRequest): Query | Fault {
+  const known: readonly string[] = PARAMETERS[route];
+  const given: Record<string, unknown> = {};
+  for (const [name, text] of new URLSearchParams(search)) {
+    if (!known.includes(name)) {
+      const others = known.length === 0 ? "none" : known.join(", ");
+      return malformed(`${name}: no such parameter; this path has ${others}`);
+    }
+    if (name in given) return malformed(`${name}: given more than once`);
+    // The decoder has replaced invalid bytes, which would merge different keys.
+    if (text.includes("\ufffd")) return malformed(`${name}: expected UTF-8`);
+    const value = PARSERS[name as keyof Query](text);
+    if (isFault(value)) return value;
+    given[name] = value;
+  }
+  return { limit: LIMIT_DEFAULT, waitMs: 0, format: "base64", ...given };
 }
 
 /** A whole number from 0 to `max`, or a fault. */
-export function numberOf(name: string, text: string, max = Number.MAX_SAFE_INTEGER) {
+export function parseNumber(
+  name: string,
+  text: string,
+  max: number = Number.MAX_SAFE_INTEGER,
+): number | Fault {
   const value = Number(text);
   return /^\d{1,16}$/.test(text) && value <= max
     ? value
     : malformed(`${name}: expected a whole number from 0 to ${max}`);
 }
 
-export const LIMIT_DEFAULT = 1000;
-export const LIMIT_MAX = 1_000_000;
-
-export interface RecordsQuery {
-  /** Null for the first record that was not trimmed. */
-  readonly from: number | null;
-  readonly limit: number;
+export function parseFormat(name: string, given: unknown): Format | Fault {
+  const format = FORMATS.find((each) => each === given);
+  return format ?? malformed(`${name}: expected ${FORMATS.join(" or ")}`);
 }
 
-/** Null if the route knows each parameter, and none is given twice. */
-export function validateQuery({ route, query }: RestRequest): Fault | null {
-  for (const name of query.keys()) {
-    if (!PARAMETERS[route].includes(name)) return malformed(`${name}: no such parameter`);
-    if (query.getAll(name).length > 1) return malformed(`${name}: given more than once`);
-  }
-  return null;
-}
-
-export function recordsQueryOf(query: URLSearchParams): RecordsQuery | Fault {
-  const place = query.get("from");
-  const from = place === null ? null : numberOf("from", place);
-  if (typeof from === "object" && from !== null) return from;
-  const limit = numberOf("limit", query.get("limit") ?? String(LIMIT_DEFAULT), LIMIT_MAX);
-  return typeof limit === "number" ? { from, limit } : limit;
+export function malformed(what: string): Fault {
+  return { code: "malformed", what };
 }
 
 export function isFault(value: unknown): value is Fault {

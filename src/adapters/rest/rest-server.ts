@@ -1,10 +1,10 @@
 // The REST endpoints, on a port of their own and off by default. TLS, access rights and answers are
-// those of the gRPC port. rest-requests.ts parses the requests.
+// those of the gRPC port. This file has the connections and logins, and passes each request to
+// rest-appends.ts or rest-reads.ts.
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import type { TopicTarget } from "../../api/proto/rpc-messages.ts";
 import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type Login } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
@@ -16,7 +16,7 @@ import { requestIdOf } from "../grpc/grpc-gate.ts";
 import { REQUEST_ID } from "../grpc/grpc-status.ts";
 import { http } from "../node-http.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
-import { preconditionOf, targetOf } from "../sockets/http-rules.ts";
+import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn, whenItSends } from "../sockets/listening.ts";
 import { LoginTable } from "../sockets/login-table.ts";
 import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.ts";
@@ -25,30 +25,30 @@ import { closeIfUnread, endWith } from "../sockets/stalled-clients.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { PASSWORD_OF_PAGE, refusalOfPage } from "./foreign-pages.ts";
-import { RecordWriter } from "./record-writer.ts";
+import { describeApi } from "./openapi.ts";
 import {
   answerError,
   answerJson,
   HttpRefusal,
   MALFORMED,
-  PRECONDITION_FAILED,
   rawAnswerOf,
   TOO_LATE,
   UNIMPLEMENTED,
 } from "./rest-answers.ts";
+import { serveAppend } from "./rest-appends.ts";
 import { type BodyLimits, BodyReader } from "./rest-bodies.ts";
-import { consumeBodyOf, produceBodyOf } from "./rest-json.ts";
+import type { Outcome, RestCall } from "./rest-call.ts";
+import { parseConsumeBody } from "./rest-json.ts";
+import { serveLines, serveRecord } from "./rest-reads.ts";
 import {
   isFault,
   methodsOf,
-  numberOf,
+  parseNumber,
+  parseQuery,
   type RestRequest,
-  recordsQueryOf,
   routeOf,
-  type TopicRequest,
-  validateQuery,
 } from "./rest-requests.ts";
-import { placeToAppend, placeToRead, topicsJson } from "./rest-topics.ts";
+import { topicsJson } from "./rest-topics.ts";
 
 export interface RestServerOptions extends BodyLimits {
   readonly host: string;
@@ -76,15 +76,6 @@ export interface RestServerOptions extends BodyLimits {
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 16 * 1024;
 const CHECK_EVERY_MS = 20;
-/** An append without a producer and without conditions. */
-const PLAIN_APPEND = {
-  producerId: 0,
-  epoch: 0,
-  sequence: 0,
-  expectedEndOffset: null,
-  fencingToken: null,
-  gzip: null,
-} as const;
 
 export class RestServer {
   readonly #service: LogService;
@@ -267,8 +258,6 @@ export class RestServer {
     const why =
       (expected === undefined ? null : this.#service.refusalOfCluster(expected)) ??
       this.#service.refusal(caller, parsed.route) ??
-      validateQuery(parsed) ??
-      (await this.#catchUpToRead(caller, parsed)) ??
       (await this.#perform(caller, parsed, request, response));
     if (why !== null) answerError(request, response, why);
     responses.writing();
@@ -276,8 +265,7 @@ export class RestServer {
   }
 
   /** Makes every read linearizable: it sees all that was acknowledged before it, or fails. */
-  async #catchUpToRead(caller: Caller, { route }: RestRequest): Promise<Fault | null> {
-    if (!route.startsWith("GET ")) return null;
+  async #catchUpToRead(caller: Caller): Promise<Fault | null> {
     const fault = await this.#service.node.freshen(caller, "linearizable");
     // No leader has answered. Any member serves reads, so the client only has to try again.
     const isUnconfirmed = fault?.code === "not-leader" || fault?.code === "deadline-exceeded";
@@ -301,136 +289,35 @@ export class RestServer {
     parsed: RestRequest,
     request: IncomingMessage,
     response: ServerResponse,
-  ): Promise<Fault | HttpRefusal | null> {
-    switch (parsed.route) {
-      case "POST /": {
-        const record = await this.#read(request, response, produceBodyOf);
-        if (isRefused(record)) return record;
-        if (preconditionOf(request, null) !== null) return CHANGED;
-        const answer = await this.#service.append(caller, { records: [record], ...PLAIN_APPEND });
-        if (answer.kind === "fault") return answer.fault;
-        answerJson(response, `{"offset":${answer.offset}}`);
-        return null;
-      }
-      case "GET /": {
-        const offset = await this.#read(request, response, consumeBodyOf);
-        return isRefused(offset) ? offset : this.#consume(caller, offset, request, response);
-      }
-      case "GET /records/{offset}": {
-        const offset = numberOf("offset", parsed.offset);
-        return isFault(offset) ? offset : this.#consume(caller, offset, request, response);
-      }
-      case "GET /records": {
-        const query = recordsQueryOf(parsed.query);
-        if (isFault(query)) return query;
-        const status = preconditionOf(request, null);
-        if (status !== null) return answerPrecondition(response, status);
-        const lines = new RecordWriter(response, caller);
-        const from = query.from ?? this.#service.status()?.startOffset ?? 0;
-        // One record shows whether the answer to GET would begin with an error.
-        const limit = request.method === "HEAD" ? Math.min(query.limit, 1) : query.limit;
-        const fault = await this.#service.consumeStream(caller, from, lines, limit);
-        if (fault === null) lines.end();
-        return fault;
-      }
-      case "GET /topics": {
-        const text = await topicsJson(this.#service, caller);
-        if (typeof text !== "string") return text;
-        answerJson(response, text);
-        return null;
-      }
-      default:
-        return this.#performOnTopic(caller, parsed, request, response);
-    }
-  }
-
-  async #performOnTopic(
-    caller: Caller,
-    parsed: TopicRequest,
-    request: IncomingMessage,
-    response: ServerResponse,
-  ): Promise<Fault | HttpRefusal | null> {
-    const { topic, query } = parsed;
-    const status = preconditionOf(request, null);
-    if (parsed.route === "POST /topics/{topic}/records") {
-      const record = await this.#read(request, response, produceBodyOf);
-      if (isRefused(record)) return record;
-      if (status !== null) return CHANGED;
-      const place = await placeToAppend(this.#service, caller, topic, { query, record });
-      if (isFault(place)) return place;
-      const { target } = place;
-      const append = { topic: target, records: [record], ...PLAIN_APPEND };
-      const answer = await this.#service.append(caller, append);
-      if (answer.kind === "fault") return answer.fault;
-      answerJson(response, JSON.stringify({ partition: target.partition, offset: answer.offset }));
-      return null;
-    }
-    const isOne = parsed.route === "GET /topics/{topic}/records/{offset}";
-    const span = recordsQueryOf(query);
-    if (isFault(span)) return span;
-    const place = await placeToRead(this.#service, caller, topic, query);
-    if (isFault(place)) return place;
-    const { target, startOffset } = place;
-    if (isOne) {
-      const offset = numberOf("offset", parsed.offset);
-      if (isFault(offset)) return offset;
-      return this.#consume(caller, offset, request, response, target);
-    }
-    if (status !== null) return answerPrecondition(response, status);
-    const lines = new RecordWriter(response, caller);
-    const limit = request.method === "HEAD" ? Math.min(span.limit, 1) : span.limit;
-    const from = span.from ?? startOffset;
-    const fault = await this.#service.consumeStream(caller, from, lines, limit, target);
-    if (fault === null) lines.end();
-    return fault;
-  }
-
-  async #consume(
-    caller: Caller,
-    offset: number,
-    request: IncomingMessage,
-    response: ServerResponse,
-    topic?: TopicTarget,
-  ): Promise<Fault | HttpRefusal | null> {
-    const answer = await this.#service.consume(caller, offset, topic);
-    if (answer.kind === "fault") return answer.fault;
-    // A record never changes, but its topic can be replaced, and compaction can put a later record
-    // in its place.
-    const { cluster } = this.#service;
-    const log = topic?.id ? `${cluster}/${topic.id}/${topic.partition ?? 0}` : cluster;
-    const tag = cluster === null ? null : `"${log}/${answer.record.offset}"`;
-    if (tag !== null) response.setHeader("etag", tag);
-    const status = preconditionOf(request, tag);
-    if (status !== null) return answerPrecondition(response, status);
-    await new RecordWriter(response, caller).answer(answer.record);
-    return null;
-  }
-
-  async #read<Parsed>(
-    request: IncomingMessage,
-    response: ServerResponse,
-    parse: (body: Buffer) => Parsed | Fault,
-  ): Promise<Parsed | Fault | HttpRefusal> {
-    const body = await this.#bodies.read(request, response);
-    return Buffer.isBuffer(body) ? parse(body) : body;
+  ): Promise<Outcome> {
+    const query = parseQuery(parsed);
+    if (isFault(query)) return query;
+    const call: RestCall = { ...parsed, service: this.#service, caller, query, request, response };
+    const { route } = parsed;
+    if (route === "GET /openapi.json") return answerText(response, JSON.stringify(describeApi()));
+    if (route.startsWith("POST "))
+      return this.#bodies.read(request, response, (body) => serveAppend(call, body));
+    const stale = await this.#catchUpToRead(caller);
+    if (stale !== null) return stale;
+    if (route === "GET /topics")
+      return answerText(response, await topicsJson(this.#service, caller));
+    const offset =
+      route === "GET /"
+        ? await this.#bodies.read(request, response, async (body) => parseConsumeBody(body))
+        : parsed.offset && parseNumber("offset", parsed.offset);
+    if (isRefused(offset)) return offset;
+    return typeof offset === "number" ? serveRecord(call, offset) : serveLines(call);
   }
 }
 
-const CHANGED = new HttpRefusal(
-  412,
-  PRECONDITION_FAILED,
-  "If-Match or If-None-Match does not hold",
-);
+function answerText(response: ServerResponse, text: string | Fault): Outcome {
+  if (typeof text !== "string") return text;
+  answerJson(response, text);
+  return null;
+}
 
 function isRefused(value: unknown): value is Fault | HttpRefusal {
   return value instanceof HttpRefusal || isFault(value);
-}
-
-function answerPrecondition(response: ServerResponse, status: 304 | 412): HttpRefusal | null {
-  if (status === 412) return CHANGED;
-  response.statusCode = status;
-  response.end();
-  return null;
 }
 
 /** The route, or why there is none. */

@@ -148,7 +148,9 @@ export const ACCESS: AccessTable = {
   "GET /records": CONSUME,
   "GET /records/{offset}": CONSUME,
   "GET /topics": DESCRIBE,
+  "GET /openapi.json": DESCRIBE,
   "POST /topics/{topic}/records": PRODUCE,
+  "POST /topics/{topic}/values": PRODUCE,
   "GET /topics/{topic}/records": CONSUME,
   "GET /topics/{topic}/records/{offset}": CONSUME,
 };
@@ -160,6 +162,7 @@ export const ACCESS: AccessTable = {
 const OF_TOPICS: ReadonlySet<string> = new Set([
   ...RPCS.filter(({ isOfTopic }) => isOfTopic).map(({ path }) => path),
   "POST /topics/{topic}/records",
+  "POST /topics/{topic}/values",
   "GET /topics/{topic}/records",
   "GET /topics/{topic}/records/{offset}",
 ]);

@@ -349,14 +349,17 @@ export class NodeRequests {
   /**
    * Null if the settings that this leader has now for a topic and the cluster are current. A new or
    * a deposed leader may lack a change, so it must not refuse records by them without this check.
+   * With `mayFollow`, a follower asks the leader.
    */
   async confirmSettings(
     caller: Caller | null,
     topic: Pick<TopicPlace, "name" | "id">,
+    mayFollow = false,
   ): Promise<Fault | null> {
     const read = () => JSON.stringify([this.settingsOf(topic), this.status()?.settings]);
     const before = read();
-    const answer = await this.ask(caller, { kind: "check-tail" });
+    const within = mayFollow && { within: this.timeout };
+    const answer = await this.ask(caller, { kind: "check-tail", ...within });
     if (answer.kind !== "tail") return faultOf(answer);
     return read() === before ? null : SETTINGS_CHANGED;
   }

@@ -100,7 +100,10 @@ export type ClientRequest =
       readonly transaction?: TransactionCondition | undefined;
       /** One of Kafka's producers that the log does not know may begin at any sequence. */
       readonly mayResume?: boolean;
-      /** A follower may pass this change of a topic or of settings to the leader. */
+      /**
+       * A follower may pass this to the leader: a change of a topic, of settings or of rights, or plain
+       * records without a producer or a condition.
+       */
       readonly mayForward?: boolean;
       /** Append only if the log ends exactly here. Null: in any case. */
       readonly expectedEndOffset: Offset | null;

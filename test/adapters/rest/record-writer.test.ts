@@ -4,9 +4,10 @@ import { Writable } from "node:stream";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { RecordWriter } from "../../../src/adapters/rest/record-writer.ts";
+import type { Format } from "../../../src/adapters/rest/rest-requests.ts";
 
 /** A response whose client takes one piece in each turn of the event loop. */
-function slowResponse() {
+function slowResponse(format: Format = "base64") {
   const pieces: Buffer[] = [];
   const headers = new Map<string, unknown>();
   const held: number[] = [];
@@ -22,7 +23,7 @@ function slowResponse() {
     if (!response.writableFinished) await new Promise((resolve) => response.on("finish", resolve));
     return Buffer.concat(pieces).toString();
   };
-  const writer = new RecordWriter(response as never, { responses: null } as never);
+  const writer = new RecordWriter(response as never, { responses: null } as never, format);
   return { writer, response, headers, held, text };
 }
 
@@ -69,6 +70,19 @@ test("a large record waits for its client piece by piece", async () => {
   expect(headers.get("content-length")).toBe((await text()).length);
   expect(Math.max(...held)).toBeLessThan(600_000);
 });
+
+test.each(["text", "json"] as const)(
+  "so does a large one as %s, with whole characters",
+  async (format) => {
+    const { writer, held, text } = slowResponse(format);
+    const value = ["é\u0001€😀".repeat(300_000)];
+    const stored = JSON.stringify(value, null, 1);
+    await writer.answer({ ...large, value: Buffer.from(stored) });
+    const got = JSON.parse(await text()).record.value;
+    expect(format === "text" ? got === stored : got[0] === value[0]).toBe(true);
+    expect(Math.max(...held)).toBeLessThan(600_000);
+  },
+);
 
 test("the writing ends when the client has gone", async () => {
   const { writer, response } = slowResponse();

@@ -1,26 +1,68 @@
-// Bodies that would be expensive to parse are refused before that.
+// Bodies are validated and divided without building their values.
 
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import { produceBodyOf } from "../../../src/adapters/rest/rest-json.ts";
+import { isJson, splitArray, splitObject } from "../../../src/adapters/rest/json-text.ts";
+import { parseAppendBody } from "../../../src/adapters/rest/rest-json.ts";
 import { APPEND_RECORDS_MAX } from "../../../src/api/proto/cairn-append.ts";
 
 const parseHeaders = (headers: string) =>
-  produceBodyOf(Buffer.from(`{"record":{"headers":${headers}}}`));
+  parseAppendBody(Buffer.from(`{"record":{"headers":${headers}}}`), "base64");
 
 test.for([
   "[".repeat(100_000) + "]".repeat(100_000),
   `[${"[],".repeat(100_000)}[]]`,
   `[${"{},".repeat(100_000)}{}]`,
-])("a body of countless arrays or objects is not parsed: %#", (headers) => {
+])("countless arrays or objects are not built: %#", (headers) => {
   using parse = vi.spyOn(JSON, "parse");
-  expect(parseHeaders(headers)).toMatchObject({ what: expect.stringContaining("more arrays") });
-  expect(parse).not.toHaveBeenCalled();
+  expect(parseHeaders(headers)).toMatchObject({ code: "malformed" });
+  expect(parse.mock.calls.filter(([text]) => text.length > 100)).toEqual([]);
 });
 
 test("a record may have the most headers, and brackets and quotes in their names", () => {
   const headers = Array(APPEND_RECORDS_MAX).fill({ name: '\\"[{' });
   expect(parseHeaders(JSON.stringify(headers))).toHaveProperty(
-    "headers.length",
+    "records.0.headers.length",
     APPEND_RECORDS_MAX,
+  );
+});
+
+test("a body may begin with a byte order mark", () => {
+  expect(parseAppendBody(Buffer.from('\ufeff {"record":{}}'), "text")).toHaveProperty("records");
+});
+
+const texts = fc
+  .tuple(fc.jsonValue({ maxDepth: 3 }), fc.constantFrom("", " ", "\r\t"))
+  .map(([value, space]) => JSON.stringify(value, null, space));
+
+test("a text is JSON exactly if JSON.parse takes it", async () => {
+  const inserted = fc.string({ unit: fc.constantFrom(...'[]{}",:\\u01-.e \n\x01'), maxLength: 2 });
+  const edited = fc.tuple(texts, fc.nat(), fc.nat(2), inserted).map(([text, at, cut, more]) => {
+    const place = at % (text.length + 1);
+    return text.slice(0, place) + more + text.slice(place + cut);
+  });
+  const property = fc.property(edited, (text) => {
+    let isParsed = true;
+    try {
+      JSON.parse(text);
+    } catch {
+      isParsed = false;
+    }
+    expect(isJson(Buffer.from(text))).toBe(isParsed);
+  });
+  await fc.assert(property, { numRuns: 3000 });
+});
+
+test("the parts of a value are those that JSON.parse finds", async () => {
+  const rebuild = (json: Buffer): unknown => {
+    const [items, members] = [splitArray(json), splitObject(json)];
+    if (items !== null) return Array.from(items, rebuild);
+    if (members === null) return JSON.parse(`${json}`);
+    return Object.fromEntries(Array.from(members, ([name, value]) => [name, rebuild(value)]));
+  };
+  await fc.assert(
+    fc.property(texts, (text) => {
+      expect(rebuild(Buffer.from(text))).toEqual(JSON.parse(text));
+    }),
   );
 });

@@ -404,7 +404,7 @@ describe("a REST client", () => {
     expect([got.status, got.json]).toMatchObject([401, { error: { code: 16 } }]);
   });
 
-  test("gets the leader from a follower", async () => {
+  test("gets the leader from a follower that cannot pass its append on", async () => {
     await start();
     const got = await produce(await start(), "x");
     expect([got.status, got.json]).toMatchObject([

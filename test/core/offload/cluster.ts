@@ -28,6 +28,7 @@ import { createNode } from "../../../src/core/node/create-node.ts";
 import type { NodeHost } from "../../../src/core/node/ports.ts";
 import type { NodeOptions, Stopped } from "../../../src/core/node/protocol.ts";
 import type { Answer, ClientRequest } from "../../../src/core/ports/client-requests.ts";
+import type { Clients } from "../../../src/core/ports/clients.ts";
 import type { NetworkInbox } from "../../../src/core/ports/network.ts";
 import type { StoreOperation, StoreResult } from "../../../src/core/ports/object-store.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
@@ -66,6 +67,8 @@ export interface Member {
   options?: Partial<NodeOptions>;
   storeSettings?: StoreSettings;
   isCutOff?: boolean;
+  /** Gets the node's answers instead of the cluster. */
+  clients?: Clients;
 }
 
 interface LinkEnd {
@@ -104,7 +107,8 @@ export class Cluster {
       return { name, disk, wall: new SimWall(this.timeline, 0), life: null } as Member;
     });
     for (const member of this.members) this.start(member);
-    this.until(() => this.#leader?.host.status().featureLevel === FEATURE_LEVEL_MAX);
+    const level = options.featureLevelMax ?? FEATURE_LEVEL_MAX;
+    this.until(() => this.#leader?.host.status().featureLevel === level);
   }
 
   start(member: Member): void {
@@ -128,7 +132,7 @@ export class Cluster {
         machine: member.machine ?? null,
         store: this.#storeOf(member, life),
         network: this.#networkOf(member, life),
-        clients: { answer: (answer) => this.#answers.set(answer.requestId, answer) },
+        clients: { answer: (answer) => (member.clients ?? this).answer(answer) },
         telemetry: { notice: (notice) => this.notices.push(notice) },
         stopped: (how) => Object.assign(member, { stopped: how }),
       },
@@ -232,6 +236,10 @@ export class Cluster {
   get followers(): Member[] {
     const { leader } = this;
     return this.members.filter((member) => member !== leader);
+  }
+
+  answer(answer: Answer): void {
+    this.#answers.set(answer.requestId, answer);
   }
 
   /** Returns a function that gives the answer, once there is one. */

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { LinkDecoder } from "../../../src/adapters/peers/link-decoder.ts";
-import { consumeBodyOf, produceBodyOf } from "../../../src/adapters/rest/rest-json.ts";
+import { parseAppendBody, parseConsumeBody } from "../../../src/adapters/rest/rest-json.ts";
 import { routeOf } from "../../../src/adapters/rest/rest-requests.ts";
 import { concat, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../../src/core/base/ids.ts";
@@ -202,7 +202,10 @@ const TARGETS: Readonly<Record<string, Target>> = {
     samples: vectors.lzw.map(({ lzw }) => bytesOf(lzw)),
   },
   "a REST body": {
-    read: (bytes) => [produceBodyOf(Buffer.from(bytes)), consumeBodyOf(Buffer.from(bytes))],
+    read: (bytes) => [
+      parseAppendBody(Buffer.from(bytes), "json"),
+      parseConsumeBody(Buffer.from(bytes)),
+    ],
     samples: [json({ record: { value: "aGVsbG8=" } }), json({ offset: 12 })],
   },
   "a REST target": {
