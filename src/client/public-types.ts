@@ -75,4 +75,11 @@ export type {
   TypedTopic,
   TypedTopicOptions,
 } from "./typed-topic.ts";
-export type { Delivery, Handler, RunningWorker, WorkOptions } from "./workers/worker-options.ts";
+export type {
+  Delivery,
+  Handler,
+  RateLimit,
+  RunningWorker,
+  WorkOptions,
+} from "./workers/worker-options.ts";
+export type { WorkerCounts, WorkerState } from "./workers/worker-status.ts";

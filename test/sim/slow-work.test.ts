@@ -71,7 +71,7 @@ describe("order by key", () => {
           retries: Infinity,
           signal: AbortSignal.timeout(3000),
         });
-      expect(seen).toHaveLength(999);
+      expect(seen).toHaveLength(1499);
       await client
         .group("g")
         .work("jobs", ({ offset }) => seen.push(offset) === 5000 && stop.abort(), {
@@ -268,7 +268,7 @@ describe("delayed retries", () => {
           "jobs",
           ({ offset }, { attempt }) =>
             offset < 2499 && attempt === 1 ? fail() : done.push(offset),
-          { ...BY_KEY, ...LATER },
+          { ...BY_KEY, ...LATER, outagePatienceMs: 0 },
         );
       await sleep(4000);
       expect(done).toEqual([2499]);

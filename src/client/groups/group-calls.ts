@@ -31,6 +31,7 @@ import {
   type WorkOptions,
   workPolicy,
 } from "../workers/worker-options.ts";
+import { WorkerStatus } from "../workers/worker-status.ts";
 import {
   CONSUME_OPTIONS,
   type ConsumeOptions,
@@ -131,16 +132,24 @@ export class ConsumerGroup {
     options?: WorkOptions,
   ): RunningWorker;
   work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): RunningWorker {
-    const probe = { isReady: () => false };
-    const ended = this.#work(topics, handler, options ?? {}, probe);
-    return Object.defineProperty(ended, "isReady", { get: () => probe.isReady() }) as RunningWorker;
+    const status = new WorkerStatus(this.name);
+    const ended = this.#work(topics, handler, options ?? {}, status).finally(() =>
+      status.stopped(),
+    );
+    return Object.defineProperties(ended, {
+      isReady: { get: () => status.isReady() },
+      state: { get: () => status.state },
+      counts: { get: () => status.counts },
+      pause: { value: () => status.setPaused(true) },
+      resume: { value: () => status.setPaused(false) },
+    }) as RunningWorker;
   }
 
   async #work(
     topics: unknown,
     handler: Handler<never>,
     options: WorkOptions,
-    probe: { isReady(): boolean },
+    status: WorkerStatus,
   ): Promise<void> {
     const { name: group } = this;
     const { names, decoders } = sourcesOf("work: topics", [topics].flat());
@@ -183,6 +192,7 @@ export class ConsumerGroup {
       deadLetters,
       retries,
       lock: client.lock,
+      status,
       stop,
       handler: handler as Handler<unknown>,
       emitWarning: (code, what) => calls.emitWarning(code, what),
@@ -196,7 +206,7 @@ export class ConsumerGroup {
       return member;
     };
     const member = join([...names, ...(calls.retryTopics ?? [])], terms.instance);
-    probe.isReady = () => member.isReady && !signal.aborted;
+    status.isReady = () => member.isReady && !signal.aborted;
     void retries?.watch(names, (added) => {
       calls.retryTopics = [...(calls.retryTopics ?? []), ...added];
       join(added, null);

@@ -1,5 +1,6 @@
 // Makes one attempt at a record, and decides what follows: the record is finished, is tried again
-// after a pause, moves to a retry topic, becomes a dead letter, or stops the worker.
+// after a pause, moves to a retry topic, becomes a dead letter, or stops the worker. outage-watch.ts
+// may hold a record back from the last three.
 
 import { AsyncResource } from "node:async_hooks";
 import { isThenable } from "../arguments.ts";
@@ -14,9 +15,11 @@ import { inRecordSpan } from "../record-traces.ts";
 import type { CallLock } from "./call-lock.ts";
 import { errorText, isMissingRight } from "./error-texts.ts";
 import { type Failure, HandlerCall } from "./handler-call.ts";
+import { type CallStart, FailureHistory, type OutageWatch } from "./outage-watch.ts";
 import type { PartitionRunner } from "./partition-runner.ts";
 import type { RetryTopics } from "./retry-topics.ts";
 import type { Delivery, Handler, WorkPolicy } from "./worker-options.ts";
+import type { WorkerStatus } from "./worker-status.ts";
 
 export interface AttemptParts {
   readonly group: string;
@@ -28,6 +31,8 @@ export interface AttemptParts {
   readonly deadLetters: DeadLetters | null;
   readonly retries: RetryTopics | null;
   readonly lock: CallLock;
+  readonly outages: OutageWatch;
+  readonly status: WorkerStatus;
   readonly stop: AbortSignal;
   fail(error: unknown): void;
   emitWarning(code: string, what: string): void;
@@ -41,6 +46,7 @@ type Result = Outcome | { readonly later: Promise<Outcome> };
 interface RetryCounts {
   failures: number;
   interruptions: number;
+  readonly history: FailureHistory;
 }
 
 interface Attempt {
@@ -49,12 +55,15 @@ interface Attempt {
   readonly offset: number;
   readonly original: Original;
   readonly counts: RetryCounts;
+  readonly start: CallStart;
   readonly call: HandlerCall;
   readonly delivery: Delivery;
 }
 
 const HANDLER_FAILED = "CAIRN_HANDLER_FAILED";
 const BACKOFF_MS_MAX = 30_000;
+/** A held record waits this long, in which other calls may show whether the handler works. */
+const HOLD_MS = 1000;
 /**
  * A handler can itself cause the loss of its partition, for example by blocking the event loop. So a
  * record fails after this many more interrupted calls than `retries`.
@@ -85,7 +94,7 @@ export class Attempts {
 
   /** Never rejects. */
   async make(runner: PartitionRunner, record: LogRecord): Promise<Result> {
-    const { lock, clock } = this.#parts;
+    const { lock, clock, outages, status } = this.#parts;
     const { crashes } = runner;
     try {
       const attempt = this.#prepare(runner, record);
@@ -107,15 +116,17 @@ export class Attempts {
       if (isAlone) await this.#unmark(attempt);
       runner.calls.delete(attempt.call);
       lock.release();
-      if (failure === null && !attempt.call.mayHaveQuit) return this.#finished(attempt);
-      return await this.#failed(attempt, failure);
+      if (failure !== null || attempt.call.mayHaveQuit) return await this.#failed(attempt, failure);
+      status.count("done");
+      outages.succeeded(attempt.start, counts.history);
+      return this.#finished(attempt);
     } catch (error) {
       return this.#stopWith(error);
     }
   }
 
   #prepare(runner: PartitionRunner, record: LogRecord): Attempt {
-    const { clock, batchTimeoutMs, retries } = this.#parts;
+    const { clock, batchTimeoutMs, retries, outages } = this.#parts;
     const [{ id, topic, partition }, { offset }] = [runner.place, record];
     const original = retries?.originalOf(topic, record) ?? {
       topic,
@@ -125,7 +136,12 @@ export class Attempts {
       attempts: 0,
       delays: 0,
     };
-    const counts = this.#retryCounts.get(id)?.get(offset) ?? { failures: 0, interruptions: 0 };
+    const counts = this.#retryCounts.get(id)?.get(offset) ?? {
+      failures: 0,
+      interruptions: 0,
+      history: new FailureHistory(),
+    };
+    if (outages.hasMetOutage(counts.history)) counts.failures = 0;
     const call = new HandlerCall(clock, batchTimeoutMs, () => this.#claim(runner, offset));
     const facts = {
       topic: original.topic,
@@ -134,12 +150,12 @@ export class Attempts {
       attempt: original.attempts + counts.failures + 1,
     };
     const delivery = withLost(facts, () => call.lost);
-    return { runner, offset, original, counts, call, delivery };
+    return { runner, offset, original, counts, start: outages.begin(id), call, delivery };
   }
 
   /** Moves a record that must not run. Null if it may. */
   #maybeRefuse(attempt: Attempt): Result | null {
-    const { policy, retries, deadLetters, emitWarning } = this.#parts;
+    const { policy, retries, deadLetters, outages, emitWarning } = this.#parts;
     const { runner, offset, original, counts, delivery } = attempt;
     if (original.isOrphan) {
       const what = `a retry in ${runner.place.topic} from before ${original.topic} was deleted and created again`;
@@ -153,6 +169,10 @@ export class Attempts {
     const error = isPoison
       ? new Error("the process died twice while it handled only this record")
       : interruptedTooOften(counts);
+    if (!isPoison) {
+      this.#countFailure(attempt);
+      if (outages.holds(attempt.start, counts.history, error)) return null;
+    }
     this.#report(error, delivery);
     if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
     return this.#postpone(retries, attempt, error, isPoison);
@@ -216,11 +236,12 @@ export class Attempts {
   }
 
   async #failed(attempt: Attempt, failure: Failure | null): Promise<Result> {
-    const { policy, retries, stop } = this.#parts;
+    const { policy, retries, outages, status, stop } = this.#parts;
     const { runner, offset, original, counts, call, delivery } = attempt;
     const { batch, place } = runner;
     if (batch.isFinished(offset)) {
       // A transaction has committed the record. Another attempt would double its effect.
+      status.count("done");
       if (failure !== null) this.#report(failure.error, delivery);
       return this.#finished(attempt);
     }
@@ -237,19 +258,25 @@ export class Attempts {
     this.#report(error, delivery);
     // Every record would fail in the same way.
     if (isMissingRight(error)) throw error;
-    const isQuick = counts.failures < policy.retries && original.delays === 0;
-    const isDelayed = retries?.hasDelayFor(original) === true;
-    if (!(isQuick || isDelayed) || !(await this.#isRetryable(call, error)))
-      return this.#giveUp(attempt, error);
-    if (isQuick || retries === null) return { later: this.#backOff(attempt) };
+    if (!(await this.#isRetryable(call, error))) return this.#giveUp(attempt, error);
+    this.#countFailure(attempt);
+    if (counts.failures < policy.retries && original.delays === 0)
+      return { later: this.#backOff(attempt) };
+    if (outages.holds(attempt.start, counts.history, error))
+      return { later: retryAfter(runner, HOLD_MS) };
+    if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
     return this.#postpone(retries, attempt, error, false);
+  }
+
+  #countFailure({ start, counts, delivery: { topic, partition, offset } }: Attempt): void {
+    this.#parts.outages.failed(start, counts.history, `${topic}/${partition}@${offset}`);
   }
 
   #postpone(retries: RetryTopics, attempt: Attempt, error: unknown, wasPoison: boolean): Result {
     const { runner, offset, original, delivery } = attempt;
     const retry = { ...original, attempts: delivery.attempt, wasPoison };
     const claim = () => this.#claim(runner, offset);
-    return this.#moved(attempt, retries.postpone(runner.batch, claim, retry, error));
+    return this.#moved(attempt, "delayed", retries.postpone(runner.batch, claim, retry, error));
   }
 
   async #isRetryable(call: HandlerCall, error: unknown): Promise<boolean> {
@@ -258,22 +285,16 @@ export class Attempts {
     return (isThenable(answer) ? await call.inTime("isRetryable", answer) : answer) ?? true;
   }
 
-  /** The worker does not wait for `onError`, but stops if it fails. */
   #report(error: unknown, delivery: Delivery): void {
-    const { policy, emitWarning, stop, fail } = this.#parts;
+    const { policy, status, emitWarning } = this.#parts;
     const { topic, partition, offset } = delivery;
+    status.count("failed");
     if (policy.onError === undefined)
       emitWarning(
         HANDLER_FAILED,
         `failed at record ${offset} of ${topic}/${partition}: ${errorText(error)}`,
       );
-    const result: unknown = policy.onError?.(error, delivery);
-    if (!isThenable(result)) return;
-    Promise.resolve(result).catch((failure) => {
-      if (stop.aborted)
-        emitWarning(HANDLER_FAILED, `has an onError that failed: ${errorText(failure)}`);
-      else fail(failure);
-    });
+    watchCallback(this.#parts, "onError", policy.onError?.(error, delivery));
   }
 
   #giveUp(attempt: Attempt, error: unknown): Result {
@@ -284,22 +305,43 @@ export class Attempts {
       await retries?.expectReplay(original.topic, runner.batch.lost);
       return deadLetters(runner.batch, { ...original, attempts: delivery.attempt }, error);
     };
-    return this.#moved(attempt, move());
+    return this.#moved(attempt, "dead", move());
   }
 
-  #moved(attempt: Attempt, isDurable: Promise<boolean>): Result {
-    const outcomeOf = (isMoved: boolean) => (isMoved ? this.#finished(attempt, "moved") : "left");
-    return { later: isDurable.then(outcomeOf, (error) => this.#stopWith(error)) };
+  #moved(attempt: Attempt, as: "delayed" | "dead", isDurable: Promise<boolean>): Result {
+    const settle = (isMoved: boolean) => {
+      if (!isMoved) return "left";
+      this.#parts.status.count(as);
+      return this.#finished(attempt, "moved");
+    };
+    return { later: isDurable.then(settle, (error) => this.#stopWith(error)) };
   }
 
-  /** Jitter keeps records from retrying in step. */
-  async #backOff({ runner, counts }: Attempt): Promise<Outcome> {
+  #backOff({ runner, counts }: Attempt): Promise<Outcome> {
     const { backoffMs } = this.#parts.policy;
     const doubledMs = backoffMs * 2 ** Math.min(counts.failures++, 30);
-    const ms = Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX));
-    await runner.pause(Math.max(1, ms * (1 - Math.random() / 4)));
-    return runner.ending.aborted ? "left" : "again";
+    return retryAfter(runner, Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX)));
   }
+}
+
+/** Waits for up to `ms`. Jitter keeps records from retrying in step. */
+async function retryAfter(runner: PartitionRunner, ms: number): Promise<Outcome> {
+  await runner.pause(Math.max(1, ms * (1 - Math.random() / 4)));
+  return runner.ending.aborted ? "left" : "again";
+}
+
+/** Stops the worker if a callback of the program rejects. The worker does not wait for it. */
+export function watchCallback(
+  { stop, fail, emitWarning }: Pick<AttemptParts, "stop" | "fail" | "emitWarning">,
+  name: "onError" | "onState",
+  result: unknown,
+): void {
+  if (!isThenable(result)) return;
+  Promise.resolve(result).catch((failure) => {
+    if (stop.aborted)
+      emitWarning(HANDLER_FAILED, `has an ${name} that failed: ${errorText(failure)}`);
+    else fail(failure);
+  });
 }
 
 const newScope = () => new AsyncResource("CairnHandler");

@@ -11,6 +11,8 @@ export interface Job {
   record: LogRecord | null;
   /** The next job with the same key. */
   next: Job | null;
+  /** How often it was the probe of an outage. */
+  probes: number;
 }
 
 /** The end is exclusive. */
@@ -45,7 +47,7 @@ export class JobWindow {
 
   /** Without a record, the job is finished already. */
   add(offset: number, record: LogRecord | null, key: string | null): void {
-    const job: Job = { offset, key, record, next: null };
+    const job: Job = { offset, key, record, next: null, probes: 0 };
     this.#jobs.push(job);
     if (record === null) return;
     const before = key === null ? undefined : this.#lastOfKey.get(key);
@@ -56,6 +58,19 @@ export class JobWindow {
 
   takeReady(): Job | undefined {
     return this.#ready.shift();
+  }
+
+  /**
+   * Takes the newest of the jobs that were probed least. The oldest ones may be a run of bad records,
+   * and only a success of another one can show that.
+   */
+  takeProbe(mayRun: (job: Job) => boolean): Job {
+    const job = this.#ready
+      .filter(mayRun)
+      .reduce((best, each) => (each.probes <= best.probes ? each : best));
+    this.#ready.splice(this.#ready.indexOf(job), 1);
+    job.probes++;
+    return job;
   }
 
   makeReady(job: Job): void {

@@ -13,10 +13,12 @@ import type { HandlerCall } from "./handler-call.ts";
 import { type Job, JobWindow } from "./job-window.ts";
 import { OffsetNote } from "./offset-note.ts";
 import type { RetryTopics } from "./retry-topics.ts";
+import type { WorkerStatus } from "./worker-status.ts";
 
 export interface PartitionRunnerPorts extends WatchPorts {
   readonly retries: RetryTopics | null;
   readonly rebalanceTimeoutMs: number;
+  readonly status: Pick<WorkerStatus, "state">;
   readonly stop: AbortSignal;
   /** What all runners of the worker hold. */
   readonly held: { bytes: number; batches: number };
@@ -26,7 +28,7 @@ export interface PartitionRunnerPorts extends WatchPorts {
   changed(runner: PartitionRunner): void;
 }
 
-/** A window takes another batch while it is below both limits. */
+/** A window takes another batch while it is within both limits. */
 const WINDOW_RECORDS = 1000;
 const WINDOW_BYTES = 16 * 1024 * 1024;
 /** About what a decoded record and its job need besides the record's bytes. */
@@ -103,12 +105,16 @@ export class PartitionRunner {
 
   get hasJob(): boolean {
     const job = this.#window.nextReady;
-    if (job === undefined || this.#batch === null) return false;
-    if (this.crashes.isSearching)
-      return this.#state === "open" && !this.crashes.holdsBack(job.offset);
+    return job !== undefined && this.#mayRun(job);
+  }
+
+  #mayRun({ offset }: Job): boolean {
+    if (this.#batch === null) return false;
+    if (this.crashes.isSearching) return this.#state === "open" && !this.crashes.holdsBack(offset);
     if (this.#state === "open") return true;
     if (this.#batch.lost.aborted || this.#ports.hasFailed()) return false;
-    return job.offset < this.#highestTaken && this.#state === "closing";
+    const isClosingGaps = this.#state === "closing" && this.#ports.status.state === "running";
+    return isClosingGaps && offset < this.#highestTaken;
   }
 
   begin({ records, ...batch }: LentBatch<LogRecord>): void {
@@ -118,12 +124,14 @@ export class PartitionRunner {
   }
 
   /** A job that is taken must be settled. */
-  take(): Job | null {
+  take(isProbe: boolean): Job | null {
     if (!this.hasJob) {
       this.#update();
       return null;
     }
-    const job = this.#window.takeReady() as Job;
+    const job = isProbe
+      ? this.#window.takeProbe((each) => this.#mayRun(each))
+      : (this.#window.takeReady() as Job);
     this.#taken++;
     this.#highestTaken = Math.max(this.#highestTaken, job.offset);
     return job;
@@ -262,7 +270,7 @@ export class PartitionRunner {
     const { order, concurrency } = this.#ports.policy;
     if (order !== "key" || this.#state !== "open") return false;
     const { size } = this.#window;
-    const isNarrow = size < Math.max(WINDOW_RECORDS, 2 * concurrency);
+    const isNarrow = size <= Math.max(WINDOW_RECORDS, 2 * concurrency);
     return isNarrow && this.#bytes + size * JOB_BYTES < WINDOW_BYTES;
   }
 

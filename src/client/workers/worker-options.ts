@@ -12,6 +12,7 @@ import {
 import { CairnError } from "../errors.ts";
 import { CONSUME_OPTIONS, type ConsumeOptions } from "../groups/group-consumer.ts";
 import { strictOptions } from "../options.ts";
+import type { WorkerCounts, WorkerState } from "./worker-status.ts";
 
 /**
  * The second argument of a handler. Do not use the offset to recognize a repeat: a replayed dead
@@ -25,7 +26,7 @@ export interface Delivery {
   readonly partition: number;
   /** The record's offset in that partition. */
   readonly offset: number;
-  /** The number of this attempt, from 1. Each process counts the quick retries for itself. */
+  /** The number of this attempt, from 1. Each process counts the quick retries for itself, and again after an outage. */
   readonly attempt: number;
   /** Aborted when this call has timed out or this process has lost the partition: stop working. */
   readonly lost: AbortSignal;
@@ -38,6 +39,14 @@ export interface Delivery {
 export type Handler<Item> = (record: Item, delivery: Delivery) => unknown;
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
+
+/** At most `calls` calls of the handler begin within any `perMs`. */
+export interface RateLimit {
+  /** How many calls, including retries. At least 1. */
+  readonly calls: number;
+  /** The length of the period. At least 1. */
+  readonly perMs: number;
+}
 
 /** The options of `group.work`. */
 export interface WorkOptions extends ConsumeOptions {
@@ -60,11 +69,19 @@ export interface WorkOptions extends ConsumeOptions {
    * the group, so later records overtake it. Default: none.
    */
   readonly retryDelaysMs?: readonly number[];
+  /**
+   * If more than ten different records fail and none succeeds, the worker assumes an outage, and sets
+   * no more aside. After this time it takes them for bad records. May be Infinity, or 0 to assume no
+   * outages. Default 3,600,000.
+   */
+  readonly outagePatienceMs?: number;
+  /** Limits the calls of this worker. Other processes of the group have their own limit. Default: none. */
+  readonly rateLimit?: RateLimit;
   /** The pause between two commits. A crash repeats that much more work. Default 0. */
   readonly commitIntervalMs?: number;
   /**
-   * Return false for an error that no retry can fix. Default: every error of the handler is
-   * retried. If this function throws, `work` rejects.
+   * Return false for an error that no retry can fix, and that no outage causes. Default: every error
+   * of the handler is retried. If this function throws, `work` rejects.
    */
   readonly isRetryable?: (error: unknown) => boolean | PromiseLike<boolean>;
   /**
@@ -77,6 +94,11 @@ export interface WorkOptions extends ConsumeOptions {
    * function throws, `work` rejects.
    */
   readonly onError?: (error: unknown, delivery: Delivery) => void;
+  /**
+   * Called when the worker's `state` changes. With "outage", `error` is the failure that began it.
+   * Default: the process warning CAIRN_OUTAGE for an outage. If this function throws, `work` rejects.
+   */
+  readonly onState?: (state: WorkerState, error: unknown) => void;
   /**
    * Signals of the process that stop the worker, as aborting `signal` does: any of SIGTERM, SIGINT,
    * SIGHUP, SIGQUIT and SIGUSR2. Default: none.
@@ -91,6 +113,17 @@ export interface RunningWorker extends Promise<void> {
    * `from: "latest"`, the group has also stored where it begins.
    */
   readonly isReady: boolean;
+  /** What it is doing. `onState` tells of each change. */
+  readonly state: WorkerState;
+  /** What it has done since it started. */
+  readonly counts: WorkerCounts;
+  /**
+   * Begins no more calls until `resume`. Those that run go on, and are committed. The worker stays in its
+   * group and keeps its partitions, so their records wait.
+   */
+  pause(): void;
+  /** Ends a `pause`. */
+  resume(): void;
 }
 
 export interface WorkPolicy {
@@ -100,9 +133,12 @@ export interface WorkPolicy {
   readonly concurrency: number;
   readonly retries: number;
   readonly backoffMs: number;
+  readonly outagePatienceMs: number;
+  readonly rateLimit: RateLimit | undefined;
   readonly isRetryable: WorkOptions["isRetryable"];
   readonly deadLetter: string | undefined;
   readonly onError: WorkOptions["onError"];
+  readonly onState: WorkOptions["onState"];
   readonly stopOn: readonly string[];
 }
 
@@ -113,9 +149,12 @@ export const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   "commitIntervalMs",
   "retries",
   "backoffMs",
+  "outagePatienceMs",
+  "rateLimit",
   "isRetryable",
   "deadLetter",
   "onError",
+  "onState",
   "stopOn",
   ...CONSUME_OPTIONS,
 ];
@@ -125,6 +164,7 @@ export function workPolicy(options: WorkOptions): WorkPolicy {
     concurrency = 1,
     retries = 3,
     backoffMs = 200,
+    outagePatienceMs = 3_600_000,
     stopOn = [],
   } = strictOptions("work", options, WORK_OPTIONS);
   if (!(concurrency >= 1)) throw wrong("work: concurrency", "1 or more", concurrency);
@@ -146,9 +186,22 @@ export function workPolicy(options: WorkOptions): WorkPolicy {
     concurrency: limit("work: concurrency", concurrency),
     retries: limit("work: retries", retries),
     backoffMs: count("work: backoffMs", backoffMs),
+    outagePatienceMs: limit("work: outagePatienceMs", outagePatienceMs),
+    rateLimit: checkRateLimit(options.rateLimit ?? undefined),
     isRetryable: maybeFunction("work: isRetryable", options.isRetryable),
     deadLetter: deadLetter === null ? undefined : topicName("work: deadLetter", deadLetter),
     onError: maybeFunction("work: onError", options.onError),
+    onState: maybeFunction("work: onState", options.onState),
     stopOn: texts("work: stopOn", stopOn).map((name) => oneOf("work: stopOn", STOP_SIGNALS, name)),
   };
+}
+
+function checkRateLimit(given: RateLimit | undefined): RateLimit | undefined {
+  if (given === undefined) return undefined;
+  if (typeof given !== "object") throw wrong("work: rateLimit", "{ calls, perMs }", given);
+  const { calls, perMs } = strictOptions("work: rateLimit", given, ["calls", "perMs"]);
+  for (const [name, value] of Object.entries({ calls, perMs }))
+    if (count(`work: rateLimit: ${name}`, value) < 1)
+      throw wrong(`work: rateLimit: ${name}`, "1 or more", value);
+  return { calls, perMs };
 }

@@ -1,15 +1,20 @@
 // A worker calls a handler for each record of a group's partitions. This file shares the slots of
 // `concurrency`: topics take turns after each record, and so do the partitions of a topic. partition-runner.ts
-// keeps the order within a partition, and attempts.ts decides what becomes of a record.
+// keeps the order within a partition, gate.ts says when a call may begin, and attempts.ts decides what
+// becomes of a record.
 
 import { untilAborted } from "../abort-signals.ts";
 import type { GroupMember } from "../groups/group-member.ts";
 import type { LogRecord } from "../reads/reader.ts";
-import { type AttemptParts, Attempts } from "./attempts.ts";
+import { type AttemptParts, Attempts, watchCallback } from "./attempts.ts";
+import { errorText } from "./error-texts.ts";
+import { Gate } from "./gate.ts";
 import type { Job } from "./job-window.ts";
+import { OutageWatch } from "./outage-watch.ts";
 import { PartitionRunner, type PartitionRunnerPorts } from "./partition-runner.ts";
+import type { WorkerState } from "./worker-status.ts";
 
-export interface WorkerParts extends Omit<AttemptParts, "stop" | "fail"> {
+export interface WorkerParts extends Omit<AttemptParts, "stop" | "fail" | "outages"> {
   readonly rebalanceTimeoutMs: number;
   readonly recordsMax: number;
   /** Aborted by the program, or by the worker at its first failure. */
@@ -30,6 +35,7 @@ export class Worker {
   readonly #parts: WorkerParts;
   readonly #ports: PartitionRunnerPorts;
   readonly #attempts: Attempts;
+  readonly #gate: Gate;
   /** By the signal `lost` of the partition's batches. */
   readonly #runners = new WeakMap<AbortSignal, PartitionRunner>();
   /** The runners with a job, by topic. The first runner of the first topic is next. */
@@ -44,13 +50,25 @@ export class Worker {
   #onIdle: (() => void) | undefined;
 
   constructor(parts: WorkerParts) {
+    const { clock, policy, status } = parts;
+    const outages = new OutageWatch(clock, policy.outagePatienceMs, (outage) =>
+      status.setOutage(outage),
+    );
     const shared = {
       ...parts,
+      outages,
       stop: parts.stop.signal,
       fail: (error: unknown) => this.#fail(error),
     };
     this.#parts = parts;
     this.#attempts = new Attempts(shared);
+    this.#gate = new Gate({
+      clock,
+      outages,
+      rateLimit: policy.rateLimit,
+      isPaused: () => status.state === "paused",
+      reopened: () => this.#dispatch(),
+    });
     this.#ports = {
       ...shared,
       workerId: Math.floor(Math.random() * 2 ** 32),
@@ -59,9 +77,14 @@ export class Worker {
       changed: (runner) => {
         this.#enqueue(runner);
         this.#dispatch();
-        if (this.#ports.held.batches === 0) this.#onIdle?.();
+        if (this.#ports.held.batches > 0) return;
+        // The records that failed have moved to other members.
+        if (!parts.stop.signal.aborted) outages.endOutage();
+        this.#onIdle?.();
       },
     };
+    status.changed = (state, error) => this.#stateChanged(state, error);
+    if (status.state !== "running") this.#stateChanged(status.state, undefined);
   }
 
   /** Ends after a stop or a failure, once all calls have ended and their work is committed. */
@@ -76,6 +99,7 @@ export class Worker {
       });
       cancel();
     }
+    this.#gate.close();
     await Promise.all(this.#members.map((member) => member.leave()));
     if (this.#failures.length > 0) throw this.#failures[0];
   }
@@ -91,8 +115,9 @@ export class Worker {
 
   async #read(member: GroupMember<LogRecord>): Promise<void> {
     const { recordsMax } = this.#parts;
-    const { stop, held } = this.#ports;
-    const hasRoom = () => held.bytes < (this.#hasSlot ? HELD_BYTES_MAX : HELD_BYTES);
+    const { stop, held, status } = this.#ports;
+    const hasRoom = () =>
+      held.bytes < (this.#hasSlot && status.state !== "paused" ? HELD_BYTES_MAX : HELD_BYTES);
     try {
       for (;;) {
         const batch = await member.take(recordsMax, stop, hasRoom);
@@ -104,6 +129,18 @@ export class Worker {
     } catch (error) {
       if (!stop.aborted) this.#fail(error);
     }
+  }
+
+  /** Acts in a later microtask, so that the program's callback never runs in the middle of a step. */
+  #stateChanged(state: WorkerState, error: unknown): void {
+    const { policy, emitWarning } = this.#parts;
+    if (state === "outage" && policy.onState === undefined) {
+      const what = "assumes an outage, and makes one call at a time until one succeeds";
+      emitWarning("CAIRN_OUTAGE", `${what}: ${errorText(error)}`);
+    }
+    const told = Promise.resolve().then(() => policy.onState?.(state, error));
+    watchCallback(this.#ports, "onState", told);
+    void Promise.resolve().then(() => this.#dispatch());
   }
 
   #warnOfSlowStop(): void {
@@ -123,9 +160,12 @@ export class Worker {
   }
 
   #enqueue(runner: PartitionRunner): void {
-    if (!runner.hasJob) return;
     const { topic } = runner.place;
-    this.#turns.set(topic, (this.#turns.get(topic) ?? new Set<PartitionRunner>()).add(runner));
+    const runners = this.#turns.get(topic);
+    if (runner.hasJob) this.#turns.set(topic, (runners ?? new Set<PartitionRunner>()).add(runner));
+    // Behind a closed gate, a runner that has ended would keep its records in memory.
+    else if (runner.ending.aborted && runners?.delete(runner) && runners.size === 0)
+      this.#turns.delete(topic);
   }
 
   #nextRunner(): PartitionRunner {
@@ -141,7 +181,7 @@ export class Worker {
     if (this.#isDispatching) return;
     const { clock } = this.#parts;
     this.#isDispatching = true;
-    while (this.#hasSlot && this.#turns.size > 0) {
+    while (this.#hasSlot && this.#turns.size > 0 && this.#gate.check()) {
       if (this.#mustYield()) {
         void clock.pause(1).then(() => {
           this.#busySince = null;
@@ -151,8 +191,9 @@ export class Worker {
         return;
       }
       for (const member of this.#members) member.checkLease();
+      if (this.#turns.size === 0) break;
       const runner = this.#nextRunner();
-      const job = runner.take();
+      const job = runner.take(this.#gate.isProbing);
       this.#enqueue(runner);
       if (job !== null) void this.#run(runner, job);
     }
@@ -171,9 +212,11 @@ export class Worker {
   }
 
   async #run(runner: PartitionRunner, job: Job): Promise<void> {
+    const isProbe = this.#gate.pass();
     this.#running++;
     const result = await this.#attempts.make(runner, job.record as LogRecord);
     this.#running--;
+    if (isProbe) this.#gate.probeEnded();
     if (typeof result === "string") return runner.settle(job, result);
     this.#dispatch();
     runner.settle(job, await result.later);

@@ -40,3 +40,11 @@ export function warnings(part: "code" | "message" = "code"): string[] {
   process.on("warning", (warning) => all.push(`${Object(warning)[part]}`));
   return all;
 }
+
+/** Runs without faults on a single node, which makes an hour cheap. */
+export const alone = (body: Parameters<typeof calm>[0]) => () =>
+  simulateApp(
+    { seed: "1", nodes: 1, faults: [] },
+    (tools) => body(tools.connect(), new AbortController(), tools),
+    { limitMs: 4_000_000, runsTwice: false, checksCluster: false },
+  ).then(() => undefined);

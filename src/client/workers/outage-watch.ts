@@ -1,0 +1,183 @@
+// Tells an outage from a bad record. A record that has used up its retries is to blame if:
+//
+// - it has failed again after another call succeeded, so the handler can work; or
+// - few different records have failed since the last success; or
+// - nothing has succeeded for the whole patience, in the worker or in the record's partition.
+//
+// Otherwise it is held, and tried again. If that fails too, the worker is in an outage, and gate.ts
+// lets one call begin at a time. A success proves only that the handler worked when the call began:
+// a slow call may have used the database before it went down.
+//
+// A *tick* numbers the beginnings and ends of calls, which the clock may be too coarse to order.
+
+import type { MemberClock } from "../groups/member-ports.ts";
+
+/** The most records that an outage sets aside. */
+export const ASIDE_MAX = 10;
+/** Failures with a longer pause between them are unrelated. */
+const RELATED_MS = 600_000;
+/** The pause between two probes is a quarter of the outage so far, within these bounds. */
+const PROBE_PAUSE_MS_MIN = 100;
+const PROBE_PAUSE_MS_MAX = 5000;
+
+/** What was known when a call began. */
+export interface CallStart {
+  /** The partition's id. */
+  readonly partition: number;
+  readonly tick: number;
+  readonly provenTick: number;
+  readonly atMs: number;
+}
+
+/** The failures of one record. Only the watch reads and writes it. */
+export class FailureHistory {
+  /** 0 if there was none. */
+  firstTick = 0;
+  lastTick = 0;
+  heldTick = 0;
+  /** The last streak that it has failed in. */
+  streak: Streak | null = null;
+}
+
+/** Failures of more than ASIDE_MAX records with no success between them. */
+interface Streak {
+  lastTick: number;
+}
+
+/** The time in which records were held and none has succeeded. */
+interface Wait {
+  readonly sinceMs: number;
+  failedMs: number;
+}
+
+export class OutageWatch {
+  readonly #clock: MemberClock;
+  readonly #patienceMs: number;
+  readonly #changed: (outage: { readonly error: unknown } | null) => void;
+  #tick = 0;
+  /** When the last success ended, and the latest time at which a successful call began. */
+  #succeededTick = 0;
+  #provenTick = 0;
+  /** The last failures of the ASIDE_MAX + 1 records that have failed last, the oldest first. */
+  readonly #recent = new Map<string, number>();
+  #failedMs = -Infinity;
+  #streak: Streak | null = null;
+  /** Failures up to here were those of an outage, because one of its records has succeeded since. */
+  #excusedTick = 0;
+  #heldTick = 0;
+  #wait: Wait | null = null;
+  /** By the partition's id. Rare successes elsewhere must not keep a run of bad records for ever. */
+  readonly #partitionWaits = new Map<number, Wait>();
+  #outage: { readonly sinceMs: number; probeAtMs: number } | null = null;
+  #outageEndTick = 0;
+
+  constructor(
+    clock: MemberClock,
+    patienceMs: number,
+    changed: (outage: { readonly error: unknown } | null) => void,
+  ) {
+    this.#clock = clock;
+    this.#patienceMs = patienceMs;
+    this.#changed = changed;
+  }
+
+  /** When the next probe is due; null unless there is an outage. */
+  get probeAtMs(): number | null {
+    return this.#outage?.probeAtMs ?? null;
+  }
+
+  begin(partition: number): CallStart {
+    return { partition, tick: ++this.#tick, provenTick: this.#provenTick, atMs: this.#clock.now() };
+  }
+
+  /** Whether the record has last failed in an outage or before it. It then gets its retries again. */
+  hasMetOutage({ lastTick }: FailureHistory): boolean {
+    return lastTick > 0 && (this.#outage !== null || lastTick <= this.#outageEndTick);
+  }
+
+  succeeded(call: CallStart, { streak }: FailureHistory): void {
+    this.#succeededTick = ++this.#tick;
+    this.#provenTick = Math.max(this.#provenTick, call.tick);
+    if (streak !== null) this.#excusedTick = Math.max(this.#excusedTick, streak.lastTick);
+    this.#streak = null;
+    this.#wait = null;
+    this.#partitionWaits.delete(call.partition);
+    this.endOutage();
+  }
+
+  /** Counts a failure that a retry might fix. `record` is the same in all retry topics. */
+  failed(call: CallStart, history: FailureHistory, record: string): void {
+    const [tick, nowMs] = [++this.#tick, this.#clock.now()];
+    this.#forgetUnrelated(call);
+    this.#failedMs = nowMs;
+    this.#recent.delete(record);
+    this.#recent.set(record, tick);
+    if (this.#recent.size > ASIDE_MAX + 1)
+      this.#recent.delete(this.#recent.keys().next().value as string);
+    if (history.firstTick <= this.#excusedTick) history.firstTick = tick;
+    history.lastTick = tick;
+    if (this.#haveManyFailedSince(this.#succeededTick)) {
+      this.#streak ??= { lastTick: tick };
+      this.#streak.lastTick = tick;
+      history.streak = this.#streak;
+    }
+    for (const wait of this.#waitsFor(call)) wait.failedMs = nowMs;
+    if (this.#outage === null) return;
+    const pauseMs = Math.max(PROBE_PAUSE_MS_MIN, (nowMs - this.#outage.sinceMs) / 4);
+    this.#outage.probeAtMs = nowMs + Math.min(pauseMs, PROBE_PAUSE_MS_MAX);
+    if (this.#isPatienceOver(call)) this.endOutage();
+  }
+
+  /** Decides about a record that has just failed its last retry. False if it may be set aside. */
+  holds(call: CallStart, history: FailureHistory, error: unknown): boolean {
+    if (call.provenTick > history.firstTick) return false;
+    // A call that began during an outage may take until after its end to fail.
+    const isDoubtful = this.#heldTick > call.tick || this.#outageEndTick > call.tick;
+    if (!isDoubtful && !this.#haveManyFailedSince(this.#provenTick)) return false;
+    const nowMs = this.#clock.now();
+    this.#wait ??= { sinceMs: nowMs, failedMs: nowMs };
+    this.#partitionWaits.getOrInsert(call.partition, { ...this.#wait });
+    if (this.#isPatienceOver(call)) return false;
+    const isHeldAgain = history.heldTick > this.#succeededTick;
+    history.heldTick = ++this.#tick;
+    this.#heldTick = history.heldTick;
+    if (isHeldAgain && this.#outage === null) {
+      this.#outage = { sinceMs: nowMs, probeAtMs: nowMs };
+      this.#changed({ error });
+    }
+    return true;
+  }
+
+  /** Opens the gate. If the failures go on, the next outage has the rest of this one's patience. */
+  endOutage(): void {
+    if (this.#outage === null) return;
+    this.#outage = null;
+    this.#outageEndTick = ++this.#tick;
+    this.#changed(null);
+  }
+
+  #haveManyFailedSince(tick: number): boolean {
+    return this.#recent.size > ASIDE_MAX && (this.#recent.values().next().value as number) > tick;
+  }
+
+  #waitsFor({ partition }: CallStart): Wait[] {
+    return [this.#wait, this.#partitionWaits.get(partition)].filter((wait) => wait != null);
+  }
+
+  #isPatienceOver(call: CallStart): boolean {
+    const nowMs = this.#clock.now();
+    return this.#waitsFor(call).some(({ sinceMs }) => nowMs - sinceMs >= this.#patienceMs);
+  }
+
+  /** After a rest, a bad record is a lone one again, and an outage gets the whole patience. */
+  #forgetUnrelated({ partition, atMs }: CallStart): void {
+    const isOld = (failedMs = Infinity) => atMs - failedMs > RELATED_MS;
+    if (isOld(this.#partitionWaits.get(partition)?.failedMs))
+      this.#partitionWaits.delete(partition);
+    if (!isOld(this.#failedMs)) return;
+    this.#partitionWaits.clear();
+    // A pause in the middle of an outage does not end it.
+    if (this.#outage === null) this.#recent.clear();
+    this.#wait = this.#outage === null ? null : { sinceMs: atMs, failedMs: atMs };
+  }
+}

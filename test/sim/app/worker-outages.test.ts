@@ -1,0 +1,284 @@
+// How a worker tells an outage from bad records, against a simulated cluster, in which hours pass quickly.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, test } from "vitest";
+
+import type {
+  CairnClient,
+  Delivery,
+  RunningWorker,
+  WorkerState,
+  WorkOptions,
+} from "../../../src/client/client.ts";
+import { alone, deadLetters, fill, numbers, until, warnings } from "./worker-tools.ts";
+
+const MINUTE_MS = 60_000;
+const BY_KEY = { order: "key", concurrency: 50 } as const;
+const QUIET = { deadLetter: "dead", onError: () => undefined };
+
+/** A worker whose handler needs a database, and fails at every record whose value is "bad". */
+class Service {
+  isUp = true;
+  calls = 0;
+  readonly states: WorkerState[] = [];
+  readonly worker: RunningWorker;
+
+  constructor(
+    client: CairnClient,
+    options: WorkOptions,
+    work: (delivery: Delivery, isUp: boolean) => unknown = () => sleep(5),
+  ) {
+    const handle = async (record: { text(): string }, delivery: Delivery) => {
+      const { isUp } = this;
+      this.calls++;
+      if (record.text() === "bad") throw new RangeError("a bad record");
+      await work(delivery, isUp);
+      if (!isUp) throw new Error("the database is down");
+    };
+    const onState = (state: WorkerState) => void this.states.push(state);
+    this.worker = client.group("g").work("jobs", handle, { ...QUIET, onState, ...options });
+  }
+
+  get aside(): number {
+    return this.worker.counts.dead + this.worker.counts.delayed;
+  }
+
+  async lose(ms: number): Promise<void> {
+    this.isUp = false;
+    await sleep(ms);
+    this.isUp = true;
+  }
+
+  finish(records: number): Promise<void> {
+    return until(() => this.worker.counts.done + this.worker.counts.dead >= records);
+  }
+}
+
+async function append(client: CairnClient, value: string, count: number, partition = 0) {
+  await client.topic("jobs").append(Array(count).fill({ value }), { partition });
+}
+
+test.each<[string, number, WorkOptions]>([
+  ["one partition", 1, {}],
+  ["many partitions", 30, { concurrency: 8 }],
+  ["order by key", 3, BY_KEY],
+  ["no limit and no retries", 3, { order: "key", concurrency: Infinity, retries: 0 }],
+  ["delayed retries", 3, { concurrency: 3, retryDelaysMs: [1000, MINUTE_MS] }],
+  ["no dead letters", 3, { ...BY_KEY, deadLetter: undefined as never }],
+])("ten minutes without the database set at most ten records aside: %s", (_, partitions, options) =>
+  alone(async (client) => {
+    await fill(client, partitions, 3000 / partitions);
+    const service = new Service(client, options, () => undefined);
+    service.isUp = false;
+    await sleep(MINUTE_MS);
+    const [callsBefore, { members }] = [service.calls, await client.group("g").describe()];
+    await service.lose(9 * MINUTE_MS);
+    expect(service.calls - callsBefore).toBeLessThanOrEqual((9 * 60) / 5 + 1);
+    expect([service.worker.state, service.worker.isReady]).toEqual(["outage", true]);
+    expect((await client.group("g").describe()).members).toEqual(members);
+    await service.finish(3000);
+    expect(service.worker.counts.dead).toBeLessThanOrEqual(10);
+    expect(service.worker.counts.delayed).toBeLessThanOrEqual(20);
+    expect(service.states).toEqual(["outage", "running"]);
+  })(),
+);
+
+test.each<[string, (delivery: Delivery, isUp: boolean) => unknown]>([
+  ["slow calls from before it succeed", ({ offset }, isUp) => isUp && sleep(100 * (offset % 50))],
+  ["calls fail only after it has ended", ({ offset }, isUp) => sleep(isUp ? 5 : 20_000 + offset)],
+])("an outage sets at most ten records aside when %s", (_, work) =>
+  alone(async (client) => {
+    await fill(client, 1, 600);
+    const service = new Service(client, { ...BY_KEY, retries: 0 }, work);
+    await until(() => service.calls >= 50);
+    await service.lose(30_000);
+    await service.finish(600);
+    expect(service.aside).toBeLessThanOrEqual(10);
+  })(),
+);
+
+test(
+  "a database that fails again soon after it is back costs no records",
+  alone(async (client) => {
+    await fill(client, 1, 1000);
+    const service = new Service(client, BY_KEY, (_, isUp) => isUp && sleep(200));
+    for (const _ of numbers(3)) {
+      await service.lose(MINUTE_MS);
+      const { done } = service.worker.counts;
+      await until(() => service.worker.counts.done > done + 10);
+    }
+    await service.finish(1000);
+    expect([service.aside, service.states.length]).toEqual([0, 6]);
+  }),
+);
+
+test(
+  "records that trickle in during an outage are not taken for lone bad ones",
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    const service = new Service(client, {});
+    service.isUp = false;
+    for (const _ of numbers(20)) await Promise.all([append(client, "good", 1), sleep(30_000)]);
+    service.isUp = true;
+    await service.finish(20);
+    expect(service.aside).toBe(10);
+  }),
+);
+
+test(
+  "a transactional worker commits each record once across an outage",
+  alone(async (client) => {
+    await fill(client, 12, 5);
+    await client.createTopic("out");
+    const service = new Service(client, { concurrency: 4 }, (consumes, isUp) =>
+      client.transaction(
+        async (tx) => {
+          await tx.topic("out").append([{ value: `${consumes.partition}@${consumes.offset}` }]);
+          if (!isUp) throw new Error("the database is down");
+        },
+        { consumes },
+      ),
+    );
+    await service.lose(10 * MINUTE_MS);
+    await service.finish(60);
+    const outputs = await Array.fromAsync(client.topic("out").read(), (record) => record.text());
+    expect([service.aside, outputs.length, new Set(outputs).size]).toEqual([0, 60, 60]);
+  }),
+);
+
+test(
+  "a lone bad record gets only its retries, however many came before it and however many delays it has",
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    const service = new Service(client, { retryDelaysMs: Array(12).fill(100) });
+    await append(client, "bad", 10);
+    await service.finish(10);
+    await sleep(11 * MINUTE_MS);
+    await append(client, "bad", 1);
+    await service.finish(11);
+    expect([service.calls, service.states]).toEqual([11 * (4 + 12), []]);
+  }),
+);
+
+test.each<[string, WorkOptions]>([
+  ["default retries", BY_KEY],
+  ["no retries", { ...BY_KEY, retries: 0 }],
+])("a run of bad records is set aside at once if one behind it succeeds: %s", (_, options) =>
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    await append(client, "bad", 1000);
+    await append(client, "good", 1);
+    const service = new Service(client, options);
+    await sleep(10_000);
+    expect(service.worker.counts).toMatchObject({ done: 1, dead: 1000 });
+  })(),
+);
+
+test(
+  "a run of bad records that looked like an outage is set aside when a new record succeeds",
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    await append(client, "bad", 1000);
+    const service = new Service(client, BY_KEY);
+    await sleep(MINUTE_MS);
+    expect([service.worker.state, service.aside]).toEqual(["outage", 0]);
+    await append(client, "good", 1);
+    await sleep(10_000);
+    expect([service.worker.state, service.aside]).toEqual(["running", 1000]);
+  }),
+);
+
+test(
+  "a partition of bad records gets only its retries while another one succeeds",
+  alone(async (client) => {
+    await client.createTopic("jobs", { partitions: 2 });
+    await append(client, "bad", 1000, 0);
+    await append(client, "good", 5000, 1);
+    const service = new Service(client, { backoffMs: 1 });
+    await until(() => service.aside === 1000);
+    expect([service.worker.counts.failed, service.states]).toEqual([4000, []]);
+  }),
+);
+
+test.each<[string, WorkOptions]>([
+  ["isRetryable says so", { isRetryable: (error) => !(error instanceof RangeError) }],
+  ["the patience is 0", { outagePatienceMs: 0, retries: 0 }],
+])("a run of bad records is set aside at once if %s", (_, options) =>
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    await append(client, "bad", 1000);
+    const service = new Service(client, options);
+    await service.finish(1000);
+    expect([service.calls, service.states]).toEqual([1000, []]);
+  })(),
+);
+
+test(
+  "a run of bad records alone is set aside after an hour, and the next outage has a new patience",
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    await append(client, "bad", 1000);
+    const service = new Service(client, BY_KEY);
+    await sleep(59 * MINUTE_MS);
+    expect(service.aside).toBe(0);
+    await sleep(2 * MINUTE_MS);
+    expect([(await deadLetters(client)).length, service.worker.state]).toEqual([1000, "running"]);
+    await append(client, "good", 1);
+    await service.finish(1001);
+    await Promise.all([service.lose(MINUTE_MS), append(client, "good", 100)]);
+    await service.finish(1101);
+    expect(service.aside).toBe(1000);
+  }),
+);
+
+test(
+  "rare successes in another partition do not renew the patience for a run of bad records",
+  alone(async (client) => {
+    await client.createTopic("jobs", { partitions: 2 });
+    await append(client, "bad", 200, 0);
+    const service = new Service(client, { retries: 0, outagePatienceMs: MINUTE_MS });
+    for (const _ of numbers(3)) await Promise.all([append(client, "good", 1, 1), sleep(40_000)]);
+    expect(service.worker.counts).toMatchObject({ done: 3, dead: 200 });
+  }),
+);
+
+test(
+  "a long pause in an outage uses up no patience",
+  alone(async (client) => {
+    await fill(client, 1, 100);
+    const service = new Service(client, { ...BY_KEY, outagePatienceMs: 5 * MINUTE_MS });
+    service.isUp = false;
+    await until(() => service.worker.state === "outage");
+    service.worker.pause();
+    await sleep(11 * MINUTE_MS);
+    service.worker.resume();
+    await service.lose(MINUTE_MS);
+    await service.finish(100);
+    expect([service.aside, ...service.states]).toEqual([
+      0,
+      "outage",
+      "paused",
+      "outage",
+      "running",
+    ]);
+  }),
+);
+
+test(
+  "a worker in an outage warns, hands its partitions over, and stops",
+  alone(async (client, stop, { connect }) => {
+    const warned = warnings("message");
+    await fill(client, 2, 100);
+    const options = { ...BY_KEY, onState: undefined as never, signal: stop.signal };
+    const first = new Service(client, options);
+    first.isUp = false;
+    await until(() => first.worker.state === "outage");
+    const second = new Service(connect(), BY_KEY);
+    await second.finish(100);
+    stop.abort();
+    await first.worker;
+    await second.finish(200);
+    expect([first.worker.state, first.aside + second.aside]).toEqual(["stopped", 0]);
+    expect(warned).toEqual([expect.stringMatching(/assumes an outage.*the database is down/)]);
+  }),
+);
