@@ -70,7 +70,13 @@ async function helpersOfGroup(
   name: string,
   groups: readonly GroupSummary[],
 ): Promise<Helpers> {
-  const all = await client.listTopics();
+  const groupNames = new Set(groups.map((each) => each.name));
+  const isRetries = (topic: string): boolean => parseRetryTopic(topic)?.owner === ownerOf(name);
+  const hasCounter = (topic: string): boolean => groupNames.has(waitingGroupOf(topic));
+  const all: TopicDescription[] = [];
+  for await (const topic of client.iterateTopics())
+    if (isRetries(topic.name) || hasCounter(topic.name) || topic.name.endsWith(PROGRESS_SUFFIX))
+      all.push(topic);
   const readersOf = (topic: string): string[] =>
     groups.filter(({ topics }) => topics.has(topic)).map((each) => each.name);
   const found: Helpers = { topics: [], counters: [] };
@@ -83,10 +89,10 @@ async function helpersOfGroup(
   };
   for (const topic of all) {
     const counter = waitingGroupOf(topic.name);
-    if (parseRetryTopic(topic.name)?.owner === ownerOf(name)) {
+    if (isRetries(topic.name)) {
       if ((await hasOnlyRetries(client, topic.name)) && isFree(topic.name))
         found.topics.push(topic);
-    } else if (groups.some((each) => each.name === counter)) {
+    } else if (hasCounter(topic.name)) {
       const writers = await writersOf(client, topic.name);
       // Without letters, only the usual name links the topic to the group.
       if (writers.size === 0 && topic.name.endsWith("-dead"))

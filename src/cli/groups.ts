@@ -8,7 +8,7 @@ import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
-import { grouped, printLines, printNote, printResult } from "../terminal/terminal.ts";
+import { formatAsJson, grouped, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import {
@@ -25,10 +25,6 @@ export async function runGroupList(flags: OutputFlags): Promise<void> {
     const groups = client.iterateGroups();
     await printLines(flags.json === true ? formatAsJson(groups) : await drawGroups(groups));
   });
-}
-
-async function* formatAsJson(groups: AsyncIterable<GroupDescription>): AsyncGenerator<string> {
-  for await (const group of groups) yield JSON.stringify(group);
 }
 
 export async function runGroupDescribe(name: string, flags: OutputFlags): Promise<void> {
@@ -63,20 +59,20 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
         throw new CairnError(code, `${message}; to create it, add --create`, { facts });
       });
     const described = await client.group(name).describe();
-    if (place !== "begin") warnOfRetries(described, topic, place, await client.listTopics());
+    if (place !== "begin") await warnOfRetries(described, topic, place, client.iterateTopics());
     return described;
   });
   await printResult(flags, group, drawGroup(group, flags));
 }
 
 /** A mirror copies finished retries too, and a group without offsets there would repeat them all. */
-function warnOfRetries(
+async function warnOfRetries(
   { name, positions }: GroupDescription,
   source: string,
   place: Place,
-  topics: readonly TopicDescription[],
-): void {
-  for (const { name: topic, partitions } of topics) {
+  topics: AsyncIterable<TopicDescription>,
+): Promise<void> {
+  for await (const { name: topic, partitions } of topics) {
     const retries = parseRetryTopic(topic);
     if (retries?.source !== source || retries.owner !== ownerOf(name)) continue;
     if (positions.some((position) => position.topic === topic && position.offset !== null))

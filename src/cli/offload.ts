@@ -6,7 +6,7 @@ import type { CairnClient, Orphan, ServerStatus } from "../client/client.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { roundedSize } from "../terminal/notation/topic-settings.ts";
-import { Progress, printNote, printResult } from "../terminal/terminal.ts";
+import { Progress, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { counted } from "./topics.ts";
@@ -127,23 +127,50 @@ async function untilAdopted(client: CairnClient, target: Target): Promise<Offloa
 export async function runOrphans(
   flags: OutputFlags & ConfirmFlags & { readonly remove?: boolean },
 ): Promise<void> {
-  const oldOf = (orphans: readonly Orphan[]) => orphans.filter(({ isRecent }) => !isRecent);
-  const sumOf = (orphans: readonly Orphan[]) =>
-    objectsIn(
-      orphans.length,
-      orphans.reduce((sum, { bytes }) => sum + bytes, 0),
-    );
   await withClient(findTarget(flags), {}, async (client) => {
-    const found = await client.findOrphans();
-    const lines = found.map(({ name, bytes, writtenMs, isRecent }) => {
-      const note = isRecent ? "  recent: it is kept" : "";
-      return `${name}  ${bytes}  ${new Date(writtenMs).toISOString()}${note}`;
-    });
-    await printResult(flags, found, found.length > 0 ? lines : "there are no orphans");
-    const old = oldOf(found);
-    if (old.length === 0) return;
-    if (flags.remove !== true) return printNote(`--remove deletes ${sumOf(old)}`);
-    await confirm(`Delete ${sumOf(old)}?`, `this deletes ${sumOf(old)}`, flags);
-    printNote(`deleted ${sumOf(oldOf(await client.findOrphans({ remove: true })))}`);
+    const found = new OrphanCount();
+    let isListed = false;
+    async function* format(): AsyncGenerator<string> {
+      for await (const orphan of client.iterateOrphans()) {
+        found.add(orphan);
+        yield flags.json === true ? JSON.stringify(orphan) : describeOrphan(orphan);
+      }
+      if (found.isEmpty && flags.json !== true) yield "there are no orphans";
+      isListed = true;
+    }
+    await printLines(format());
+    if (!isListed && flags.remove === true)
+      throw new CommandError(
+        "the output was closed before the end of the list: nothing was deleted",
+      );
+    if (!isListed || found.old === 0) return;
+    if (flags.remove !== true) return printNote(`--remove deletes ${found.describeOld()}`);
+    await confirm(`Delete ${found.describeOld()}?`, `this deletes ${found.describeOld()}`, flags);
+    const deleted = new OrphanCount();
+    for await (const orphan of client.iterateOrphans({ remove: true })) deleted.add(orphan);
+    printNote(`deleted ${deleted.describeOld()}`);
   });
+}
+
+function describeOrphan({ name, bytes, writtenMs, isRecent }: Orphan): string {
+  const note = isRecent ? "  recent: it is kept" : "";
+  return `${name}  ${bytes}  ${new Date(writtenMs).toISOString()}${note}`;
+}
+
+/** Counts orphans as they pass. Only the old ones are deleted. */
+class OrphanCount {
+  isEmpty = true;
+  old = 0;
+  #oldBytes = 0;
+
+  add({ bytes, isRecent }: Orphan): void {
+    this.isEmpty = false;
+    if (isRecent) return;
+    this.old++;
+    this.#oldBytes += bytes;
+  }
+
+  describeOld(): string {
+    return objectsIn(this.old, this.#oldBytes);
+  }
 }

@@ -14,7 +14,14 @@ import {
   timeText,
 } from "../terminal/notation/topic-settings.ts";
 import { drawTable } from "../terminal/table.ts";
-import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
+import {
+  formatAsJson,
+  grouped,
+  paint,
+  printLines,
+  printNote,
+  printResult,
+} from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { hintOf, type OutputFlags, quoted } from "./hints.ts";
@@ -46,10 +53,10 @@ export async function runTopicCreate(
 
 export async function runTopicList(flags: OutputFlags & { sizes?: boolean }): Promise<void> {
   const sizes = flags.sizes === true;
-  const topics = await withClient(findTarget(flags), {}, (client) =>
-    client.listTopics({ sizes, unfinished: true }),
-  );
-  await printResult(flags, topics, drawTopics(topics, sizes));
+  await withClient(findTarget(flags), {}, async (client) => {
+    const topics = client.iterateTopics({ sizes, unfinished: true });
+    await printLines(flags.json === true ? formatAsJson(topics) : await drawTopics(topics, sizes));
+  });
 }
 
 export async function runTopicDescribe(name: string, flags: OutputFlags): Promise<void> {
@@ -118,17 +125,21 @@ function usesStore({ settings, partitions }: TopicDescription): boolean {
   return settings.offload === true || partitions.some((each) => "localStartOffset" in each);
 }
 
-export function drawTopics(topics: readonly TopicDescription[], sizes = false): readonly string[] {
-  const hasStore = topics.some(({ offloadSizes }) => offloadSizes !== undefined);
-  const sized = hasStore ? ["local bytes", "offloaded", "waiting"] : ["bytes"];
-  const head = ["topic", "partitions", "offsets", ...(sizes ? sized : [])];
-  const rows = topics.map((topic) => {
+/** Keeps only the row of each topic, because the widths of the columns depend on all of them. */
+export async function drawTopics(
+  topics: AsyncIterable<TopicDescription> | Iterable<TopicDescription>,
+  sizes = false,
+): Promise<readonly string[]> {
+  let hasStore = false;
+  const rows = await Array.fromAsync(topics, (topic) => {
     const { name, partitions, offloadSizes: stored } = topic;
+    hasStore ||= stored !== undefined;
     const rest = stored ? [stored.offloadedBytes, stored.waitingBytes].map(grouped) : [];
     const title = isUnfinished(topic) ? `${name} (restore unfinished)` : name;
     return [title, partitions.length, grouped(offsetsIn(topic)), spaceOf(topic), ...rest];
   });
-  return drawTable(head, rows);
+  const sized = hasStore ? ["local bytes", "offloaded", "waiting"] : ["bytes"];
+  return drawTable(["topic", "partitions", "offsets", ...(sizes ? sized : [])], rows);
 }
 
 function sizesOf(topic: TopicDescription): string[] {

@@ -11,10 +11,12 @@ import {
   SALT_BYTES,
   SCRAM,
   type StoredCredential,
+  subjectOfRule,
 } from "../core/entries/access.ts";
 import { text } from "./arguments.ts";
 import { type Call, callOf } from "./calls.ts";
 import { CairnError } from "./errors.ts";
+import { listPages } from "./pages.ts";
 
 /** The changes of one `changeAccess` call. Removals apply first. */
 export interface AccessChanges {
@@ -135,8 +137,25 @@ function credentialOf(
 
 const READ = { leader: true, isRead: true, isRepeatable: true } as const;
 
-export function listAccessCall(signal: AbortSignal | undefined): Call<AccessList> {
-  return callOf(RPC.ListAccess, {}, { signal, ...READ }) as Call<AccessList>;
+/** A page of the list has the users and rules of a range of subjects. */
+export async function listAccess(
+  caller: { call<Result>(call: Call<Result>): Promise<Result> },
+  signal: AbortSignal | undefined,
+): Promise<AccessList> {
+  type Page = AccessList & { readonly next: string };
+  const ask = (from: string) =>
+    caller.call(callOf(RPC.ListAccess, { from }, { signal, ...READ }) as Call<Page>);
+  let all: AccessList = { mode: "off", users: [], fileUsers: [], rules: [] };
+  for await (const { response, isNew } of listPages(ask)) {
+    const { mode, users, fileUsers, rules } = response;
+    all = {
+      mode,
+      users: all.users.concat(users.filter(isNew)),
+      fileUsers,
+      rules: all.rules.concat(rules.filter((rule) => isNew(subjectOfRule(rule)))),
+    };
+  }
+  return all;
 }
 
 export function explainAccessCall(

@@ -35,7 +35,7 @@ test.each([
   expect(call).toThrow(/^--[a-z-]+: /);
 });
 
-test("tables show each topic, and each partition of one", () => {
+test("tables show each topic, and each partition of one", async () => {
   const bounds = { startOffset: 1000, endOffset: 35_490 };
   const settings = { ...TOPIC_SETTINGS, retentionMs: 604_800_000, recordBytesMax: 2 ** 20 };
   const topic = { name: "orders", id: 3, createdMs: 0, settings };
@@ -48,7 +48,7 @@ test("tables show each topic, and each partition of one", () => {
   ]);
   const compacted = { ...topic, settings: { ...settings, cleanup: "compact" }, partitions: [] };
   expect(drawTopic(compacted as never)[0]).toContain("cleanup compact, retention 7d (no effect)");
-  expect(drawTopics([{ ...topic, partitions: [bounds, bounds] }])).toEqual([
+  expect(await drawTopics([{ ...topic, partitions: [bounds, bounds] }])).toEqual([
     "topic   partitions  offsets",
     "orders  2           68,980",
   ]);

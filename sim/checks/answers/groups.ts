@@ -35,7 +35,7 @@ export class GroupAnswers {
     let isTrue: ((index: number) => boolean) | null = null;
     let says = "";
     if (answer.kind === "groups" && request.kind === "read-groups") {
-      isTrue = (index) => this.#areGroups(request.names, answer.groups, index);
+      isTrue = (index) => this.#areGroups(request, answer.groups, index);
       const described = answer.groups.map(
         ({ name, generation }) => `${name} in generation ${generation}`,
       );
@@ -90,17 +90,19 @@ export class GroupAnswers {
   }
 
   #areGroups(
-    names: readonly string[] | null,
+    { names, offsetsIn }: Extract<ClientRequest, { kind: "read-groups" }>,
     groups: readonly GroupInfo[],
     index: number,
   ): boolean {
+    const isAsked = (id: PartitionId): boolean =>
+      offsetsIn?.some((topic) => this.#model.placeAt(id, index)?.startsWith(`${topic}/`)) ?? true;
     const all = this.#model.allAt(index);
     const known = all.filter(({ name }) => names === null || names.includes(name));
     return (
       known.length === groups.length &&
       known.every((group, at) => {
         const { name, generation, protocol, timestamp, members, offsets } = groups[at] as GroupInfo;
-        const own = [...this.#model.offsetsAt(group, index)];
+        const own = [...this.#model.offsetsAt(group, index)].filter(([id]) => isAsked(id));
         return (
           group.name === name &&
           group.timestamp === timestamp &&

@@ -318,14 +318,18 @@ export class TopicAnswers {
   ): void {
     // The model has the topics that entries create.
     const topics = answer.topics.filter(({ id }) => id !== 0);
-    const { names = null, from = 0 } = request.kind === "read-topics" ? request : {};
+    const { names = null, from = 0, fromName = "" } = request.kind === "read-topics" ? request : {};
+    const { nextName } = answer;
     const end = answer.page?.isLast === false ? answer.page.next : Infinity;
     const isTrue = this.#holds(own, last, (index) => {
       const all = this.#model.topicsAt(index);
       const known = all.filter(({ name, id, partitions }) => {
         const first = partitions[0]?.id ?? 0;
         return names === null
-          ? first >= from && first < end
+          ? first >= from &&
+              first < end &&
+              name >= fromName &&
+              (nextName === undefined || name < nextName)
           : names.includes(name) || names.includes(id);
       });
       return (

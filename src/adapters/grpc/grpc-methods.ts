@@ -34,7 +34,7 @@ import { Responses } from "../../api/service/memory/responses.ts";
 import type { Faulted } from "../../api/service/node-requests.ts";
 import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import type { AdminRequests } from "../../api/service/requests/admin.ts";
-import { inSlices, shownTopic } from "../../api/service/requests/topics.ts";
+import { shownTopic } from "../../api/service/requests/topics.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import type { AccessChange } from "../../core/entries/access.ts";
 import type {
@@ -61,6 +61,7 @@ import {
   serverStream,
   type UnreadAnswers,
   unary,
+  unaryInSlices,
 } from "./method-kinds.ts";
 import { type Frame, frameOne, StreamWriter } from "./stream-writer.ts";
 
@@ -102,8 +103,8 @@ export function grpcMethods(
   const served = (name: Name): ServedMethod => {
     const method = methods[name];
     if (typeof method !== "function") return method;
-    const { request, response } = RPC[name] as Record<"request" | "response", Codec<unknown>>;
-    return unary(request.decode, method as Handler<unknown, unknown>, response.encode);
+    const codecs = RPC[name] as Record<"request" | "response", Codec<unknown>>;
+    return unaryInSlices(service.slices, codecs, method as Handler<unknown, unknown>);
   };
   const names = Object.keys(RPC) as Name[];
   return {
@@ -232,8 +233,9 @@ function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cai
     FetchCursor: async (caller, request) =>
       convert(await cursors.fetch(caller, request), ({ cursor }) => ({ cursor: cursorOf(cursor) })),
     ListCursors: async (caller, request) =>
-      convert(await cursors.list(caller, request), (all) => ({
-        cursors: all.cursors.map(cursorOf),
+      convert(await cursors.list(caller, request), (page) => ({
+        cursors: page.cursors.map(cursorOf),
+        next: page.next,
       })),
     DeleteCursor: (caller, request) => cursors.delete(caller, request),
     Fence: (caller, { topic, partition, ...request }) =>
@@ -299,7 +301,7 @@ function frameRead(response: ReadResponse): FramedMessages {
   return FramedMessages.single(encodeReadResponse(response, MESSAGE_HEADER_BYTES));
 }
 
-function topicMethods({ topics }: LogService): Methods<Of<"cairn.v1.Topics">> {
+function topicMethods({ topics, slices }: LogService): Methods<Of<"cairn.v1.Topics">> {
   const refusalOf = ({ settings }: TopicRequest): Faulted | null => {
     const what = validateKafkaSettings(settings);
     return what === null ? null : { kind: "fault", fault: { code: "malformed", what } };
@@ -310,47 +312,44 @@ function topicMethods({ topics }: LogService): Methods<Of<"cairn.v1.Topics">> {
       refusalOf(request) ?? topics.configure(caller, request),
     DeleteTopic: (caller, { name }) => topics.delete(caller, name),
     TrimPartition: (caller, request) => topics.trim(caller, request),
-    ListTopics: unary(
-      RPC.ListTopics.request.decode,
-      async (caller, request) => {
-        // With the maximum number of topics, checking access and encoding take seconds. Pause
-        // between slices, or the leader would miss its heartbeats.
-        const pause = () => new Promise((resolve) => setImmediate(resolve));
-        const answer = await topics.list(caller, request, pause);
-        if (answer.kind === "fault") return answer;
-        return inSlices(answer.topics, pause, (slice) =>
-          RPC.ListTopics.response.encode({
-            topics: slice
-              .map(shownTopic)
-              .map((topic) => ({ ...topic, settings: withoutSecondNames(topic.settings) })),
-          }),
-        );
-      },
-      (parts) => Buffer.concat(parts),
-    ),
+    ListTopics: async (caller, request) => {
+      const page = await topics.list(caller, request);
+      if (page.kind === "fault") return page;
+      const shown = await slices.map(page.topics, (each) => {
+        const topic = shownTopic(each);
+        return { ...topic, settings: withoutSecondNames(topic.settings) };
+      });
+      return { topics: shown, next: page.next ?? "" };
+    },
   };
 }
 
-function groupMethods({ groups }: LogService): Methods<Of<"cairn.v1.Groups">> {
+function groupMethods({ groups, slices }: LogService): Methods<Of<"cairn.v1.Groups">> {
   return {
     JoinGroup: (caller, request) => groups.join(caller, request),
     Heartbeat: (caller, request) => groups.heartbeat(caller, request),
     LeaveGroup: (caller, request) => groups.leave(caller, request),
     CommitOffsets: (caller, request) => groups.commit(caller, request),
     DeleteGroup: (caller, { group }) => groups.delete(caller, group),
-    ListGroups: async (caller, request) =>
-      convert(await groups.list(caller, request), (page) => ({
-        groups: page.groups.map(groupOf),
-        next: page.next,
-      })),
+    ListGroups: async (caller, request) => {
+      const page = await groups.list(caller, request);
+      if (page.kind === "fault") return page;
+      const shown = await slices.mapNested(
+        page.groups,
+        ({ offsets }) => offsets,
+        (each) => ({ partition: each, offset: each.offset, metadata: each.metadata }),
+        showGroup,
+      );
+      return { groups: shown, next: page.next };
+    },
   };
 }
 
-function groupOf({ timestamp, members, offsets, ...group }: GroupInfo): Group {
+function showGroup(offsets: Group["offsets"], { timestamp, members, ...group }: GroupInfo): Group {
   return {
     ...group,
     members: members.map((member) => ({ ...member, instance: member.instance ?? "" })),
-    offsets: offsets.map(({ offset, metadata, ...partition }) => ({ partition, offset, metadata })),
+    offsets,
     changedMs: timestamp,
   };
 }
@@ -359,7 +358,7 @@ function transactionMethods({ transactions }: LogService): Methods<Of<"cairn.v1.
   return {
     OpenSession: (caller, request) => transactions.open(caller, request),
     EndTransaction: (caller, request) => transactions.end(caller, request),
-    ListTransactions: (caller) => transactions.list(caller),
+    ListTransactions: (caller, { from }) => transactions.list(caller, from),
     AbortTransaction: (caller, { transactionId }) => transactions.abort(caller, transactionId),
   };
 }
@@ -368,7 +367,7 @@ function accessMethods({ rights }: LogService): Methods<Of<"cairn.v1.Access">> {
   return {
     ChangeAccess: (caller, request) =>
       rights.change(caller, { ...request, act: request.act || "change" } as Partial<AccessChange>),
-    ListAccess: (caller) => rights.list(caller),
+    ListAccess: (caller, { from }) => rights.list(caller, from),
     ExplainAccess: (caller, request) => rights.explain(caller, request),
   };
 }

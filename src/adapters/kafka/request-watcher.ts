@@ -2,7 +2,7 @@
 // `kafka/Produce`, and the code is OK or the first error in the response.
 
 import type { Logger } from "pino";
-import type { RequestWatcher } from "../../api/kafka/broker/connection.ts";
+import type { RequestResult, RequestWatcher } from "../../api/kafka/broker/connection.ts";
 import { Disconnect } from "../../api/kafka/broker/handler.ts";
 import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -23,9 +23,9 @@ export function watcherOf({ metrics, logger }: Observers): RequestWatcher | null
     const begunMs = performance.now();
     metrics?.rpcStarted.inc({ method });
     metrics?.rpcInFlight.inc({ method });
-    return (reply) => {
+    return (result) => {
       const ms = Math.round((performance.now() - begunMs) * 1000) / 1000;
-      const code = codeOf(reply);
+      const code = nameResult(result);
       metrics?.rpcInFlight.dec({ method });
       metrics?.rpcHandled.inc({ method, code });
       metrics?.rpcSeconds.observe({ method }, ms / 1000);
@@ -34,14 +34,8 @@ export function watcherOf({ metrics, logger }: Observers): RequestWatcher | null
   };
 }
 
-function codeOf(reply: unknown): string {
-  if (reply === undefined) return "INTERNAL";
-  if (reply instanceof Disconnect) return "UNAVAILABLE";
-  return NAMES.get(firstErrorIn(reply)) ?? "UNKNOWN";
-}
-
-function firstErrorIn(value: unknown): number {
-  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return 0;
-  const { errorCode = 0 } = value as { errorCode?: number };
-  return Object.values(value).reduce<number>((code, part) => code || firstErrorIn(part), errorCode);
+function nameResult(result: RequestResult): string {
+  if (result === undefined) return "INTERNAL";
+  if (result instanceof Disconnect) return "UNAVAILABLE";
+  return NAMES.get(result) ?? "UNKNOWN";
 }

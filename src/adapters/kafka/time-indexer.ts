@@ -63,7 +63,7 @@ export class TimeIndexer {
 
   async #indexAll(): Promise<void> {
     const { service, caller, times } = this.#context;
-    const topics = await service.topics.read(caller, null, () => this.#pause(0));
+    const topics = await service.topics.read(caller, null);
     if ("code" in topics) return;
     times.keepOnly(topics.flatMap(({ partitions }) => partitions));
     for (const { name, partitions } of topics.filter((topic) => !isUnfinished(topic))) {

@@ -1,10 +1,9 @@
 // Lists the topics for REST, and finds the partition that a read means.
 
-import { setImmediate as pause } from "node:timers/promises";
 import type { TopicTarget } from "../../api/proto/rpc-messages.ts";
 import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
-import { inSlices, shownTopic } from "../../api/service/requests/topics.ts";
+import { shownTopic } from "../../api/service/requests/topics.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import type { RestCall } from "./rest-call.ts";
@@ -17,12 +16,12 @@ export interface Place {
 
 /** The topics that the client may use. */
 export async function topicsJson(service: LogService, caller: Caller): Promise<string | Fault> {
-  const answer = await service.topics.list(caller, { name: "", consistency: "local" }, pause);
+  const answer = await service.topics.list(caller, { name: "", consistency: "local" });
   if (answer.kind === "fault") return answer.fault;
-  const slices = await inSlices(answer.topics, pause, (slice) =>
-    slice.map((topic) => JSON.stringify(shownTopic(topic))).join(),
+  const topics = await service.slices.map(answer.topics, (each) =>
+    JSON.stringify(shownTopic(each)),
   );
-  return `{"topics":[${slices.join()}]}`;
+  return `{"topics":[${topics.join()}]}`;
 }
 
 /** The partition of a request to read. The request must name one if the topic has several. */

@@ -5,12 +5,16 @@
 
 import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../../core/base/encoding/varint.ts";
+import { type Steps, withoutPauses } from "../../core/state/steps.ts";
 import { Malformed, MessageReader } from "./fields.ts";
 
 export interface Codec<Message> {
   encode(message: Message): Buffer;
   /** Byte fields are views of `bytes`. */
   decode(bytes: Uint8Array): Message | Malformed;
+  /** The same with a step for each value, so that a long message can pause. */
+  encodeInSteps?(message: Message): Steps<Buffer>;
+  decodeInSteps?(bytes: Uint8Array): Steps<Message | Malformed>;
 }
 
 /** A message that can also be a field of another one. */
@@ -21,6 +25,7 @@ export interface MessageCodec<Message> extends Codec<Message> {
   readonly empty: Message;
   /** Reads fields into a copy of `before`, as protobuf merges a message that comes in parts. */
   merge(reader: MessageReader, before: Message): Message;
+  encodeInSteps(message: Message): Steps<Buffer>;
 }
 
 /** A field's value on the wire: a varint, or the bytes of a text or message. */
@@ -34,11 +39,15 @@ export interface Field<Value> {
   readonly absent: Value;
   read(reader: MessageReader, before: Value): Value;
   parts(value: Value): readonly Part[];
+  /** For a list. */
+  partsInSteps?(value: Value): Steps<readonly Part[]>;
 }
 
 /** A field with one value, which is left out when it is proto3's default. */
 export interface Single<Value> extends Field<Value> {
   toWire(value: Value): Wire;
+  /** For a message. */
+  toWireInSteps?(value: Value): Steps<Wire>;
 }
 
 const VARINT = 0;
@@ -120,7 +129,8 @@ export function nested<Message>(number: number, type: MessageCodec<Message>): Si
     return message;
   };
   // Nothing may be encoded while modules load: the simulator's page has no Buffer.
-  return single(number, type.empty, read, type.encode, DELIMITED);
+  const field = single(number, type.empty, read, type.encode, DELIMITED);
+  return { ...field, toWireInSteps: type.encodeInSteps };
 }
 
 /** Null when absent; a default is sent and read as a value. */
@@ -160,6 +170,15 @@ export function repeated<Value>(
       return values;
     },
     parts: (values) => values.map((value) => [field.tag, field.toWire(value)]),
+    *partsInSteps(values) {
+      const parts: Part[] = [];
+      for (const value of values) {
+        const wire = field.toWireInSteps ? yield* field.toWireInSteps(value) : field.toWire(value);
+        parts.push([field.tag, wire]);
+        yield 1;
+      }
+      return parts;
+    },
   };
 }
 
@@ -198,25 +217,39 @@ export function message<Message extends object>(
   const tags = [...byTag.keys()];
   const required = entries.filter(([, { absent }]) => absent !== undefined);
   const empty = Object.fromEntries(required.map(([key, { absent }]) => [key, absent])) as Message;
-  const merge = (reader: MessageReader, before: Message): Message => {
+  function* mergeInSteps(reader: MessageReader, before: Message): Steps<Message> {
     const read = { ...before };
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       const [key, field] = byTag.get(tag) as [keyof Message, Field<unknown>];
       read[key] = field.read(reader, read[key]) as Message[keyof Message];
+      yield 1;
     }
     return read;
-  };
+  }
+  function* decodeInSteps(from: Uint8Array): Steps<Message | Malformed> {
+    const reader = MessageReader.over(name, from, tags);
+    const read = yield* mergeInSteps(reader, empty);
+    return reader.malformed ?? read;
+  }
+  function* encodeInSteps(value: Message): Steps<Buffer> {
+    const parts: Part[] = [];
+    for (const [key, field] of entries) {
+      const own = field.partsInSteps
+        ? yield* field.partsInSteps(value[key])
+        : field.parts(value[key]);
+      for (const part of own) parts.push(part);
+    }
+    return join(parts);
+  }
   return {
     name,
     tags,
     empty,
-    merge,
-    encode: (value) => join(entries.flatMap(([key, field]) => field.parts(value[key]))),
-    decode: (from) => {
-      const reader = MessageReader.over(name, from, tags);
-      const read = merge(reader, empty);
-      return reader.malformed ?? read;
-    },
+    merge: (reader, before) => withoutPauses(mergeInSteps(reader, before)),
+    encode: (value) => withoutPauses(encodeInSteps(value)),
+    decode: (from) => withoutPauses(decodeInSteps(from)),
+    encodeInSteps,
+    decodeInSteps,
   };
 }
 
@@ -237,11 +270,14 @@ export function reshaped<Message, Shape>(
   toWire: (shape: Shape) => Message,
   fromWire: (message: Message) => Shape | Malformed,
 ): Codec<Shape> {
+  const reshape = (read: Message | Malformed) =>
+    read instanceof Malformed ? read : fromWire(read);
   return {
     encode: (shape) => codec.encode(toWire(shape)),
-    decode: (from) => {
-      const read = codec.decode(from);
-      return read instanceof Malformed ? read : fromWire(read);
+    decode: (from) => reshape(codec.decode(from)),
+    *encodeInSteps(shape) {
+      const message = toWire(shape);
+      return codec.encodeInSteps ? yield* codec.encodeInSteps(message) : codec.encode(message);
     },
   };
 }

@@ -91,10 +91,15 @@ function topicRequest(codec: Codec<messages.CreateTopicRequest>): Codec<TopicReq
   return reshaped(codec, settingsToWire, settingsFromWire);
 }
 
-const listTopicsResponse: Codec<{ readonly topics: readonly TopicDescription[] }> = reshaped(
+export interface TopicsPage {
+  readonly topics: readonly TopicDescription[];
+  readonly next: string;
+}
+
+const listTopicsResponse: Codec<TopicsPage> = reshaped(
   messages.ListTopicsResponse,
-  ({ topics }) => ({ topics: topics.map(settingsToWire) }),
-  ({ topics }) => ({ topics: topics.map(settingsFromWire) }),
+  ({ topics, next }) => ({ topics: topics.map(settingsToWire), next }),
+  ({ topics, next }) => ({ topics: topics.map(settingsFromWire), next }),
 );
 
 /**

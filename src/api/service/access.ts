@@ -24,6 +24,7 @@ import { hintForDenial, hintForMissingRule, hintForNoRules } from "./rights/comm
 import type { RightsLease } from "./rights/lease.ts";
 import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
 import { validateChoice } from "./rights/validation.ts";
+import type { Slices } from "./slices.ts";
 
 const CERTIFIED_MAX = 10_000;
 
@@ -419,20 +420,27 @@ export class Access {
   }
 
   /**
-   * The list that `select` makes of what the client may use. If any right is unknown, the result is a
-   * fault, because the client would take an incomplete list for the whole.
+   * The items as `show` lets the client see them, without those for which it returns null. If any
+   * right is unknown, the result is a fault, because the client would take an incomplete list for the whole.
    */
-  filter<Item>(
+  async keepAllowed<Item, Shown>(
     caller: Caller,
-    select: (allows: (need: Need) => boolean) => Item[],
-  ): Item[] | Fault {
+    slices: Slices,
+    items: Iterable<Item>,
+    show: (item: Item, allows: (need: Need) => boolean) => Shown | null,
+  ): Promise<Shown[] | Fault> {
     let unknown: Fault | undefined;
-    const items = select((need) => {
+    const allows = (need: Need): boolean => {
       const decision = this.decide(caller, need);
       if (typeof decision !== "string") unknown = decision;
       return decision === "allowed";
+    };
+    const kept: Shown[] = [];
+    await slices.each(items, (item) => {
+      const shown = show(item, allows);
+      if (shown !== null) kept.push(shown);
     });
-    return unknown ?? items;
+    return unknown ?? kept;
   }
 
   /** Whether the client has the right. The audit log does not record the question. */

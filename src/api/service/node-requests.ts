@@ -36,6 +36,7 @@ import type { Caller, CallSpan } from "./caller.ts";
 import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
 import { ChargedReads } from "./memory/charged-reads.ts";
 import { ResponseMemory } from "./memory/responses.ts";
+import type { Slices } from "./slices.ts";
 
 export type Done = { readonly kind: "done" };
 export type Faulted = { readonly kind: "fault"; readonly fault: Fault };
@@ -79,6 +80,7 @@ export class NodeRequests {
   readonly inFlight: InFlight;
   readonly memory: ResponseMemory;
   readonly reads: ChargedReads;
+  readonly slices: Slices;
   readonly #clock: Pick<Clock, "now" | "wall">;
   readonly #access: Access;
   /** The timeout of requests without one of their own. */
@@ -90,7 +92,9 @@ export class NodeRequests {
     clock: Pick<Clock, "now" | "wall">,
     access: Access,
     timeout: Micros,
+    slices: Slices,
   ) {
+    this.slices = slices;
     this.inFlight = new InFlight(bounds);
     this.memory = new ResponseMemory(bounds.responseBytesMax, clock);
     this.reads = new ChargedReads(this.inFlight, this.memory, ({ topic, from, notBefore }) => {

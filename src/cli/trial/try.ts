@@ -34,8 +34,9 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
     return trial.serve(restored, async (client) => {
       const topics = await readAll(client);
       const groups = await Array.fromAsync(client.iterateGroups(), ({ name }) => name);
-      const all = await client.listTopics({ unfinished: true });
-      const unfinished = all.filter(isUnfinished).map(({ name }) => name);
+      const unfinished: string[] = [];
+      for await (const topic of client.iterateTopics({ unfinished: true }))
+        if (isUnfinished(topic)) unfinished.push(topic.name);
       return { restored, topics, unfinished, groups: groups.length };
     });
   });

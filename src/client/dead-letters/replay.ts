@@ -9,7 +9,7 @@ import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { parseRetryTopic, type RetryTopic } from "../../core/base/dead-letters.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
-import { explainAccessCall, listAccessCall } from "../access.ts";
+import { explainAccessCall, listAccess } from "../access.ts";
 import {
   callOptions,
   count,
@@ -568,7 +568,7 @@ async function hasAccessControl(
   const question = { subject: randomUUID(), operation: "admin", object: "cluster" };
   try {
     if (!(await client.call(explainAccessCall(question, signal))).isAllowed) return true;
-    return (await client.call(listAccessCall(signal))).mode !== "off";
+    return (await listAccess(client, signal)).mode !== "off";
   } catch (error) {
     if (error instanceof CairnError && remedyOf(error) === "give-up") return true;
     throw error;

@@ -12,7 +12,7 @@ import {
   topicName,
   wrong,
 } from "../arguments.ts";
-import { listTopicsCall, readBatchCall } from "../calls.ts";
+import { iterateTopics, listTopicsCall, readBatchCall } from "../calls.ts";
 import { type DeadLetters, openDeadLetters } from "../dead-letters/dead-letters.ts";
 import { LetterCounter } from "../dead-letters/letter-count.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
@@ -434,6 +434,9 @@ export interface GroupDescription {
 
 type BoundsByTopic = Map<string, readonly LogBounds[]>;
 
+/** For more topics than this, listing all is quicker than asking for each. */
+const LOOKUPS_MAX = 20;
+
 /** One group, or all if `name` is empty. It holds one page of them at a time. */
 export async function* describeGroups(
   client: Pick<GroupClient, "call">,
@@ -441,16 +444,18 @@ export async function* describeGroups(
   signal?: AbortSignal,
 ): AsyncGenerator<GroupDescription, void, undefined> {
   const bounds: BoundsByTopic = new Map();
-  const lookUp = async (topicName: string): Promise<void> => {
-    const { topics } = await client.call(listTopicsCall(topicName, signal));
-    for (const topic of topics) bounds.set(topic.name, topic.partitions);
+  const lookUp = async (topic: string): Promise<void> => {
+    const found = await client.call(listTopicsCall(topic, signal)).catch(ifDeleted);
+    bounds.set(topic, found?.topics[0]?.partitions ?? []);
   };
-  let isFirst = true;
+  let hasAll = false;
   for await (const groups of listGroupPages(client, name, signal)) {
-    if (groups.length === 0) continue;
-    if (isFirst) await lookUp("");
-    else for (const topic of findGrownTopics(groups, bounds)) await lookUp(topic).catch(ifDeleted);
-    isFirst = false;
+    const wanted = findStaleTopics(groups, bounds);
+    if (wanted.size > LOOKUPS_MAX && !hasAll) {
+      for await (const topic of iterateTopics(client, signal))
+        bounds.set(topic.name, topic.partitions);
+      hasAll = true;
+    } else for (const topic of wanted) await lookUp(topic);
     for (const group of groups) {
       const members = group.members.map(({ id, instance, topics }) => ({ id, instance, topics }));
       yield { name: group.name, members, positions: positionsOf(group, bounds) };
@@ -458,18 +463,18 @@ export async function* describeGroups(
   }
 }
 
-/** The topics in which a group has passed the end that was looked up for an earlier page. */
-function findGrownTopics(groups: readonly ListedGroup[], bounds: BoundsByTopic): Set<string> {
-  const grown = new Set<string>();
+/** The topics that were not looked up yet, or in which a group has passed the end that was. */
+function findStaleTopics(groups: readonly ListedGroup[], bounds: BoundsByTopic): Set<string> {
+  const stale = new Set(groups.flatMap(({ topics }) => topics.filter((name) => !bounds.has(name))));
   for (const { partition: place, offset } of groups.flatMap(({ offsets }) => offsets)) {
     if (place === null) continue;
     if (offset > (bounds.get(place.topic)?.[place.partition]?.endOffset ?? offset))
-      grown.add(place.topic);
+      stale.add(place.topic);
   }
-  return grown;
+  return stale;
 }
 
-function ifDeleted(error: unknown): void {
+function ifDeleted(error: unknown): undefined {
   if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
 }
 

@@ -89,6 +89,8 @@ export const LOG_SIZE_NAMES = [
   "changesWaitingMax",
   // src/core/groups/groups.ts
   "groupWeightMax",
+  // src/api/service/slices.ts
+  "sliceItemsMax",
 ] as const;
 
 /** A size that is absent has its default. */

@@ -166,7 +166,7 @@ export function compareRules(a: AccessRule, b: AccessRule): number {
 }
 
 /** Macs write é as two characters, and certificates have one. */
-export function subjectOfRule({ principal }: AccessRule): string {
+export function subjectOfRule({ principal }: Pick<AccessRule, "principal">): string {
   const name = principal.slice(PRINCIPAL_PREFIX.length).normalize();
   return name === "ANONYMOUS" ? "anonymous" : name;
 }

@@ -141,6 +141,8 @@ export type ClientRequest =
       readonly names: readonly (string | number)[] | null;
       /** Asks for a page of all topics: 0, or the `next` of an earlier page. */
       readonly from?: number;
+      /** Asks for a page in the order of names instead: "", or the `nextName` of an earlier page. */
+      readonly fromName?: string;
     }
   /** Asks how much space each partition takes on this node's disk. */
   | { readonly kind: "read-sizes"; readonly requestId: RequestId }
@@ -168,6 +170,8 @@ export type ClientRequest =
       readonly names: readonly string[] | null;
       /** The `next` of the previous answer. */
       readonly from?: string;
+      /** Asks only for the offsets in these topics. Absent: for all. */
+      readonly offsetsIn?: readonly string[];
       /** Asks for `live`. A member that does not lead refuses. */
       readonly isLive?: boolean;
     }
@@ -314,6 +318,8 @@ export type Answer =
       readonly topics: readonly TopicInfo[];
       /** Pages go from old topics to new ones. After the last, `next` finds those created since. */
       readonly page?: { readonly next: number; readonly isLast: boolean };
+      /** After `fromName`, if more topics follow. */
+      readonly nextName?: string;
     }
   | {
       readonly kind: "sizes";

@@ -119,8 +119,9 @@ async function effectsOfSettings(client: CairnClient, changes: SettingChanges): 
       continue;
     }
     const isByAge = name === "topic-retention-ms";
-    const all = await client.listTopics({ sizes: true });
-    const topics = all.filter((topic) => follows(topic, isByAge) && hasRecords(topic));
+    const topics: TopicDescription[] = [];
+    for await (const topic of client.iterateTopics({ sizes: true }))
+      if (follows(topic, isByAge) && hasRecords(topic)) topics.push(topic);
     if (topics.length === 0) continue;
     const limits = isByAge ? { ms: value, bytes: UNLIMITED } : { ms: UNLIMITED, bytes: value };
     effects.push(await describeRetention(client, topics, limits));

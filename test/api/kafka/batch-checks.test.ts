@@ -16,6 +16,8 @@ import {
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { LogService } from "../../../src/api/service/log-service.ts";
+import { Slices } from "../../../src/api/service/slices.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import {
   encodeKafkaBody,
@@ -49,7 +51,8 @@ function connectionWithThreads() {
   const [jobs, timers]: [(() => void)[], (() => void)[]] = [[], []];
   const inFlight = { isCrowded: false };
   const limits = { unpackedBytesMax: 4 * MIB };
-  const service = { node: { inFlight }, limits, options: { batchBytesMax: MIB } };
+  const slices = new Slices({ now: () => 0 as Instant }, setImmediate, 2);
+  const service = { node: { inFlight }, slices, limits, options: { batchBytesMax: MIB } };
   const check = (job: CheckJob, done: (verdicts: Verdict[]) => void) =>
     void jobs.push(() => done(checkBatches(job, REAL_PACKING)));
   const hasRoom = vi.fn();
@@ -66,7 +69,7 @@ function connectionWithThreads() {
   const begun: string[] = [];
   const send = (name: string, ...batches: Uint8Array[]) =>
     void checks.inOrder(batches, async (checked) => begun.push(name + checked.size));
-  return { checks, jobs, timers, inFlight, hasRoom, begun, send };
+  return { slices, checks, jobs, timers, inFlight, hasRoom, begun, send };
 }
 
 test("only what is long, or becomes long, goes to a thread", () => {
@@ -86,6 +89,16 @@ test("requests begin in their order, whichever thread is done first", () => {
   expect(begun).toEqual([]);
   jobs[0]?.();
   expect(begun).toEqual(["a1", "b0", "c1", "d1"]);
+});
+
+test("a request that waited for a thread is not overtaken between its slices", async () => {
+  const { slices, checks, jobs, begun, send } = connectionWithThreads();
+  const long = checks.inOrder([LONG], async () => slices.each("abcde", (name) => begun.push(name)));
+  send("next");
+  jobs[0]?.();
+  send("last");
+  await long;
+  expect(begun).toEqual([..."abcde", "next0", "last0"]);
 });
 
 test("checked requests wait for a crowded node, and a connection has few of them", () => {

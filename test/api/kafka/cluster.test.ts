@@ -1,10 +1,9 @@
-// Topic ids through restores, removed brokers, and the pauses of long requests.
+// Topic ids through restores, and removed brokers.
 
 import { expect, test } from "vitest";
 import {
   brokersFor,
   clusterOf,
-  inTurns,
   topicIdOf,
   topicsById,
 } from "../../../src/api/kafka/broker/cluster.ts";
@@ -13,6 +12,7 @@ import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { type Founding, idAfter } from "../../../src/core/entries/founding.ts";
 import type { NodeStatus } from "../../../src/core/ports/client-requests.ts";
+import { loneService } from "../service/lone-service.ts";
 
 test("a topic keeps its id through restores, and a later topic never gets that id", () => {
   const first = { id: "0123456789abcdef".repeat(2), at: 0, madeOf: null } as Founding;
@@ -50,31 +50,16 @@ test("a removed member stays a broker for 30 s, and only for librdkafka", () => 
   expect(hostsFor("librdkafka 2")).toEqual(["n1"]);
 });
 
-test.each([
-  [0, "abcde"],
-  [15, "ab cd e"],
-  [500, "a b c d e"],
-])("checks of %d ms each run as %j", async (ms, expected) => {
-  let [now, steps] = [0, ""];
-  const after = (_ms: number, task: () => void) => {
-    steps += " ";
-    task();
-  };
-  await inTurns({ clock: { now: () => now }, after } as Call, [..."abcde"], (item) => {
-    steps += item;
-    now += millis(ms);
-  });
-  expect(steps).toBe(expected);
-});
-
-test("a topic id from before the cluster got its identity still names its topic", () => {
+test("a topic id from before the cluster got its identity still names its topic", async () => {
   const topic = { name: "default", id: 0, createdAt: 0 };
   const status = { clusterId: "a".repeat(32), founding: null, members: [], leader: null, term: 1 };
   const early = topicIdOf(clusterOf(status as never), topic);
-  const find = (isNamedLater: boolean) => {
+  const call = { service: loneService().service } as Call;
+  const find = async (isNamedLater: boolean) => {
     const founding = { id: "b".repeat(32), at: 5000, madeOf: null, isNamedLater };
     const cluster = clusterOf({ ...status, founding } as never);
-    return topicsById({ cluster, topics: new Map([["default", topic]]) } as never).get(early);
+    const known = { cluster, topics: new Map([["default", topic]]) } as never;
+    return (await topicsById(call, known)).get(early);
   };
-  expect([find(true), find(false)]).toEqual([topic, undefined]);
+  expect([await find(true), await find(false)]).toEqual([topic, undefined]);
 });

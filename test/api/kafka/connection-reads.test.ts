@@ -189,6 +189,7 @@ test("the node keeps a wait for the next one, in any order of partitions, until 
     }));
     const request = { minBytes: 1, maxWaitMs: 1000, topics: [{ topic: "a", partitions }] };
     const waiting = ask(Fetch, request, { version: 12, reads });
+    await new Promise(setImmediate);
     await append("a1");
     const got = (await waiting).responses[0]?.partitions.filter(({ records }) => records?.length);
     expect(got).toMatchObject([{ partitionIndex: 1, highWatermark: offset + 1 }]);

@@ -16,6 +16,7 @@ import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/m
 import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import { ResponseMemory } from "../../../src/api/service/memory/responses.ts";
+import { Slices } from "../../../src/api/service/slices.ts";
 import { concat, readU32 } from "../../../src/core/base/encoding/bytes.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -38,7 +39,7 @@ const frameOf = (api: Api, correlationId: number, request = {}, version = api.ve
 const produce = (id: number, bytes = 0) =>
   frameOf(Produce, id, { topicData: [{ partitionData: [{ records: new Uint8Array(bytes) }] }] });
 
-function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
+function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}, sliceItemsMax?: number) {
   const timers: (() => void)[] = [];
   const calls = new Map<number, Call & { resolve(reply: object | null): void }>();
   const handle = (_: unknown, call: Call) =>
@@ -50,9 +51,10 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
   const inFlight = { isCrowded: false };
   const users = { areCurrent: true };
   const memory = new ResponseMemory(320_000, { now: () => now as Instant });
+  const slices = new Slices({ now: () => now as Instant }, (task) => timers.push(task), sliceItemsMax);
   const broker = new Broker(
     {
-      service: { node: { inFlight, memory }, status: () => null },
+      service: { node: { inFlight, memory }, status: () => null, slices },
       clock: { now: () => now + 1000 * handlerMs * calls.size },
       after: (_: number, task: () => void) => timers.push(task),
     } as unknown as BrokerContext,
@@ -118,6 +120,34 @@ test("appends overlap, other requests run alone, and responses keep the order", 
   expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3], [], true]);
   await complete(1);
   expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3, 4], [1, 3], false]);
+});
+
+test("no append overtakes one that is decoded in slices", async () => {
+  const { open, begun, complete, timers } = setUp(0, {}, 20);
+  const long = frameOf(Produce, 2, { topicData: [{ partitionData: Array(30).fill({}) }] });
+  const socket = open([produce(1), long, produce(3)]);
+  await complete(1);
+  expect([begun(), timers.length]).toEqual([[1], 1]);
+  timers.shift()?.();
+  await setImmediate();
+  await complete(2);
+  expect([begun(), socket.answered()]).toEqual([
+    [1, 2, 3],
+    [1, 2],
+  ]);
+});
+
+test("a long response is encoded in slices, and the next one waits for it", async () => {
+  const { open, complete, timers } = setUp(0, {}, 20);
+  const socket = open([produce(1), produce(2)]);
+  await complete(1, { responses: Array(30).fill({ name: "t" }) });
+  await complete(2);
+  expect(socket.answered()).toEqual([]);
+  timers.shift()?.();
+  await setImmediate();
+  expect(socket.answered()).toEqual([1, 2]);
+  const { response } = decodeResponse(Produce, Produce.versions[1], socket.frames[0] as Uint8Array);
+  expect(response.responses).toHaveLength(30);
 });
 
 test("a member that may lack a user begins no login", async () => {

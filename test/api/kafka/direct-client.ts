@@ -17,13 +17,14 @@ import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
 import {
   decodeResponse,
   encodeRequest,
-  encodeResponse,
-  readRequest,
+  encodeResponseInSteps,
   readRequestHeader,
+  readRequestInSteps,
 } from "../../../src/api/kafka/protocol/messages.ts";
 import type { Api, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { Reader } from "../../../src/api/kafka/protocol/wire.ts";
 import { Responses } from "../../../src/api/service/memory/responses.ts";
+import { andThen } from "../../../src/api/service/slices.ts";
 import { type Instant, millis, type WallMs } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import type { loneService } from "../service/lone-service.ts";
@@ -85,9 +86,12 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     };
     if (hasLeft) call.caller?.leave();
     const handler = HANDLERS.find((each) => each.api === api);
-    const reply = await run(handler?.handle(readRequest(reader, api, version), call as Call));
+    const { slices } = service;
+    const reading = slices.run(readRequestInSteps(reader, api, version));
+    const reply = await run(andThen(reading, (read) => handler?.handle(read, call as Call)));
     call.responses?.release();
     if (reply instanceof Disconnect) throw new Disconnected(reply.why);
-    return decodeResponse(api, version, unframed(encodeResponse(api, header, reply))).response;
+    const { parts } = await slices.run(encodeResponseInSteps(api, header, reply));
+    return decodeResponse(api, version, unframed(parts)).response;
   };
 }

@@ -70,10 +70,10 @@ const adding = (producer: { producerId: number; producerEpoch: number }) => ({
 });
 
 /** A node with a topic, a group of each protocol, an idle group and an open transaction. */
-export async function startWorld() {
+export async function startWorld(sliceItemsMax?: number) {
   /** What the subject "guest" may do. */
   const rights = new Set<string>();
-  const lone = loneService([], [], rights);
+  const lone = loneService([], [], rights, sliceItemsMax);
   const ask = directClient(lone.service, lone.run);
   const topicId = (await ask(CreateTopics, newTopic(name))).topics[0]?.topicId;
   await ask(Produce, { acks: 1, topicData }, { version: 9 });

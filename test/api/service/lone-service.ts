@@ -16,6 +16,7 @@ export function loneService(
   allowed: readonly string[] = [],
   produced: readonly string[] = [],
   rights: ReadonlySet<string> = new Set(),
+  sliceItemsMax?: number,
 ) {
   const { host, answers, timeline } = runAlone({
     options: { kafkaAddress: "a:9092" },
@@ -28,12 +29,13 @@ export function loneService(
   const notices: Notice[] = [];
   const clock = { now: () => timeline.now, wall: () => Date.UTC(2030, 0) as WallMs };
   const service = new LogService(
-    { ...SERVICE_OPTIONS, recordBytesMax: 1000, batchBytesMax: 10_000 },
+    { ...SERVICE_OPTIONS, recordBytesMax: 1000, batchBytesMax: 10_000, sliceItemsMax },
     {
       authorizer: { allows, isPolicy: true },
       clock,
       packing: SIM_PACKING,
       telemetry: { notice: (each) => notices.push(each) },
+      nextTurn: setImmediate,
     },
   );
   service.attach(host);

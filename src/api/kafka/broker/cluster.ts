@@ -8,7 +8,6 @@ import { type Micros, millis } from "../../../core/base/ids.ts";
 import { type Founding, inheritedDigits } from "../../../core/entries/founding.ts";
 import { isUnfinished, type TopicInfo } from "../../../core/entries/topics.ts";
 import type { NodeStatus } from "../../../core/ports/client-requests.ts";
-import { inSlices } from "../../service/requests/topics.ts";
 import { followersOfFranz, isLibrdkafka } from "./client-kinds.ts";
 import { type Call, Disconnect } from "./handler.ts";
 import { addressOn, type Listener, SOLE_LISTENER } from "./listener.ts";
@@ -18,9 +17,8 @@ export const CATCH_UP: Micros = millis(4000);
 /** A member that has known no leader for that long may be cut off, and another one may know more. */
 const CATCH_UP_ALONE = millis(500);
 const RETRY_MS = 50;
+export const NO_TOPICS: Disconnect = new Disconnect("this member cannot list its topics");
 const NO_LEADER = "this member cannot reach a leader";
-/** A request that works through a list lets the node work after this time. */
-const TURN = millis(20);
 
 export interface BrokerAddress {
   readonly nodeId: number;
@@ -161,30 +159,6 @@ export function numberOfTopicId(topicId: string): number {
   return Number.parseInt(topicId.slice(18), 16);
 }
 
-/** Lets the node work in the middle of a long request. */
-export function pauseOf({ after }: Call): () => Promise<void> {
-  return () => new Promise((resolve) => after(0, resolve));
-}
-
-/**
- * Calls `work` for each item, and pauses whenever that has taken long. A count would not do: the time
- * that a right takes to check depends on the operator's model. Returns null if no pause was needed.
- */
-export function inTurns<Item>(
-  call: Call,
-  items: readonly Item[],
-  work: (item: Item) => void,
-  from = 0,
-): Promise<unknown> | null {
-  const until = call.clock.now() + TURN;
-  for (let nth = from; nth < items.length; nth++) {
-    if (nth > from && call.clock.now() > until)
-      return pauseOf(call)().then(() => inTurns(call, items, work, nth));
-    work(items[nth] as Item);
-  }
-  return null;
-}
-
 export interface Catalogue {
   readonly cluster: Cluster;
   /** By name, whatever the client's rights. */
@@ -196,30 +170,36 @@ export interface Catalogue {
 /** The current cluster with the topics that have these names or ids; with all for null. */
 export async function currentTopics(
   call: Call,
-  keys: readonly (string | number)[] | null,
+  keys: Iterable<string | number> | null,
 ): Promise<Catalogue | Disconnect> {
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;
-  const found = await call.service.topics.read(
-    call.caller,
-    keys && [...new Set(keys)],
-    pauseOf(call),
-  );
-  if ("code" in found) return new Disconnect("this member cannot list its topics");
+  const found = await call.service.topics.read(call.caller, keys);
+  return "code" in found ? NO_TOPICS : buildCatalogue(call, cluster, found);
+}
+
+export async function buildCatalogue(
+  { service }: Call,
+  cluster: Cluster,
+  found: readonly TopicInfo[],
+): Promise<Catalogue> {
   const topics = new Map<string, TopicInfo>();
   const unfinished = new Map<string, TopicInfo>();
-  await inSlices(found, pauseOf(call), (slice) => {
-    for (const topic of slice) (isUnfinished(topic) ? unfinished : topics).set(topic.name, topic);
-  });
+  await service.slices.each(found, (topic) =>
+    (isUnfinished(topic) ? unfinished : topics).set(topic.name, topic),
+  );
   return { cluster, topics, unfinished };
 }
 
-export function topicsById({ cluster, topics }: Catalogue): ReadonlyMap<string, TopicInfo> {
+export async function topicsById(
+  { service }: Call,
+  { cluster, topics }: Catalogue,
+): Promise<ReadonlyMap<string, TopicInfo>> {
   const { formerId } = cluster;
   const byId = new Map<string, TopicInfo>();
-  for (const topic of topics.values()) {
+  await service.slices.each(topics.values(), (topic) => {
     byId.set(topicIdOf(cluster, topic), topic);
     if (formerId !== undefined) byId.set(topicIdOf({ id: formerId, founding: null }, topic), topic);
-  }
+  });
   return byId;
 }

@@ -10,9 +10,10 @@ import { ApiVersions } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import {
   encodeResponse,
+  encodeResponseInSteps,
   type RequestHeader,
-  readRequest,
   readRequestHeader,
+  readRequestInSteps,
 } from "../protocol/messages.ts";
 import type { Api } from "../protocol/schema.ts";
 import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
@@ -68,8 +69,11 @@ export interface Transport {
   close(dropsUnsent?: boolean): void;
 }
 
-/** Called when a request begins. The result is called with its reply. */
-export type RequestWatcher = (caller: Caller) => (reply: unknown) => void;
+/** The first error code of a response, which may be 0. Undefined if the handler has thrown. */
+export type RequestResult = number | Disconnect | undefined;
+
+/** Called when a request begins. The function that it returns is called when the request ends. */
+export type RequestWatcher = (caller: Caller) => (result: RequestResult) => void;
 
 export interface BrokerPorts {
   /** Null if there are no users with passwords. */
@@ -99,6 +103,8 @@ type Outcome = readonly Uint8Array[] | Disconnect;
 
 interface Running {
   readonly isPipelined: boolean;
+  /** It has paused as it began. A later request would overtake it. */
+  isSliced: boolean;
   caller: Caller | null;
   outcome: Outcome | null;
 }
@@ -271,7 +277,7 @@ export class Connection {
     const { limits, context } = this.#shared;
     const runningMax = isPipelined && this.#running[0]?.isPipelined ? limits.pipelinedMax : 1;
     if (this.#congestedAt !== null || this.#running.length >= runningMax) return false;
-    if (this.#checks.isFull) return false;
+    if (this.#checks.isFull || this.#running.at(-1)?.isSliced) return false;
     // A refused batch would make the producer's later ones fail, too.
     if (!isPipelined || !context.service.node.inFlight.isCrowded) return true;
     this.#yield(CROWDED_WAIT_MS);
@@ -297,7 +303,7 @@ export class Connection {
       return false;
     }
     if (upload?.mayBegin(frame.length, isPipelined) === false) return false;
-    const running: Running = { isPipelined, caller: null, outcome: null };
+    const running: Running = { isPipelined, isSliced: false, caller: null, outcome: null };
     this.#running.push(running);
     this.#upload = null;
     const settle = (outcome: Outcome): void => {
@@ -305,9 +311,12 @@ export class Connection {
       this.#respond();
       upload?.ended();
     };
+    const { slices } = this.#shared.context.service;
+    const { waiting } = slices;
     const work = this.#session.expectsBareToken
       ? this.#exchangeToken(frame)
       : this.#run(frame, handler, running);
+    running.isSliced = slices.waiting > waiting;
     work.then(settle, (error: unknown) => {
       this.#shared.failed(error);
       settle(new Disconnect("a request failed"));
@@ -318,8 +327,9 @@ export class Connection {
 
   async #run(frame: Uint8Array, handler: Handler | undefined, running: Running): Promise<Outcome> {
     const { subject } = this.#session;
+    const { slices } = this.#shared.context.service;
     let ended: ReturnType<RequestWatcher> | undefined;
-    let reply: unknown;
+    let result: RequestResult;
     try {
       const reader = new Reader(frame);
       const header = readRequestHeader(reader);
@@ -337,8 +347,10 @@ export class Connection {
         const response = { errorCode: ERROR.unsupportedVersion, apiKeys: versionsOf([api]) };
         return encodeResponse(ApiVersions, { version: 0, correlationId }, response);
       }
-      const request = readRequest(reader, api, version);
       const caller = this.#callerOf(api.name, correlationId);
+      running.caller = caller;
+      const reading = slices.run(readRequestInSteps(reader, api, version));
+      const request = reading instanceof Promise ? await reading : reading;
       const call: Call = {
         version,
         clientId,
@@ -355,22 +367,27 @@ export class Connection {
         ...this.#shared.context,
       };
       const retriable = responseWithoutLeader(api, request, call);
-      if (retriable !== null) return encodeResponse(api, header, retriable);
+      if (retriable !== null)
+        return (await slices.run(encodeResponseInSteps(api, header, retriable))).parts;
       const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
       if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
-      running.caller = caller;
       ended = this.#shared.watcher?.(caller);
-      reply = await handler.handle(request, call);
+      let reply: unknown = await handler.handle(request, call);
       if (reply instanceof Disconnect)
         reply = responseWithoutLeader(api, request, call, true) ?? reply;
-      if (reply instanceof Disconnect) return reply;
-      return reply === null ? [] : encodeResponse(api, header, reply);
+      if (reply instanceof Disconnect || reply === null) {
+        result = reply ?? ERROR.none;
+        return reply ?? [];
+      }
+      const response = await slices.run(encodeResponseInSteps(api, header, reply));
+      result = response.errorCode;
+      return response.parts;
     } catch (error) {
       if (error instanceof RightUnknown) return this.#refuse(error.message);
       if (!(error instanceof MalformedMessage)) throw error;
       return this.#refuse(`a request is malformed: ${error.message}`);
     } finally {
-      ended?.(reply);
+      ended?.(result);
     }
   }
 

@@ -1,36 +1,38 @@
 // Metadata, DescribeTopicPartitions and DescribeCluster: the brokers, and the topics that a client
 // may see.
 
+import type { Fault } from "../../../core/base/faults.ts";
+import { compareNames } from "../../../core/base/names.ts";
 import { newSettingsIn } from "../../../core/entries/cluster-settings.ts";
 import {
   CLUSTER_DEFAULT,
   type TopicInfo,
   validateTopicName,
 } from "../../../core/entries/topics.ts";
+import { sorted } from "../../../core/state/steps.ts";
 import { clusterNeed, topicNeed } from "../../service/access.ts";
-import { inSlices } from "../../service/requests/topics.ts";
+import type { TopicPage } from "../../service/requests/topics.ts";
 import { DescribeCluster, DescribeTopicPartitions, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
-import { encodeSlice } from "../protocol/messages.ts";
 import {
-  EncodedList,
   type Item,
+  LazyList,
   NO_UUID,
   type RequestOf,
   type ResponseOf,
 } from "../protocol/schema.ts";
-import { changeTopic, serveWithTopics } from "./admin/results.ts";
+import { changeTopic } from "./admin/results.ts";
 import { isInternal, isReserved } from "./built-in-topics.ts";
 import { mayBeKafkajs } from "./client-kinds.ts";
 import {
   brokersFor,
+  buildCatalogue,
   type Catalogue,
   type Cluster,
   currentCluster,
   currentTopics,
-  inTurns,
+  NO_TOPICS,
   numberOfTopicId,
-  pauseOf,
   topicIdOf,
   topicsById,
 } from "./cluster.ts";
@@ -45,12 +47,6 @@ import {
 
 type TopicMetadata = Item<ResponseOf<typeof Metadata>["topics"]>;
 
-/** A topic whose rights are checked. Its partitions are described later, one slice at a time. */
-interface Visible extends Pick<TopicInfo, "partitions"> {
-  readonly topic: TopicInfo;
-  readonly topicAuthorizedOperations: number | undefined;
-}
-
 /** Topics that one request creates. Clients ask again for the others. */
 const CREATIONS_MAX = 100;
 /** In one response of DescribeTopicPartitions, as in Kafka. */
@@ -59,12 +55,7 @@ const [BROKERS, CONTROLLERS] = [1, 2];
 
 export const METADATA_HANDLERS: readonly Handler[] = [
   serve(Metadata, forTopicsFound(), metadata),
-  serveWithTopics(
-    DescribeTopicPartitions,
-    forTopicsFound(),
-    ({ topics }) => (topics.length === 0 ? null : topics.map(({ name }) => name)),
-    describePage,
-  ),
+  serve(DescribeTopicPartitions, forTopicsFound(), describePartitions),
   serve(DescribeCluster, forAnyone(), describeCluster),
 ];
 
@@ -74,10 +65,16 @@ async function metadata(
 ): Promise<Reply<typeof Metadata>> {
   // In version 0 an empty list means all topics.
   const asked = call.version === 0 && request.topics?.length === 0 ? null : request.topics;
-  const ids = new Set(asked?.map(({ topicId }) => topicId).filter((id) => id !== NO_UUID));
-  const names =
-    asked === null || ids.size > 0 ? null : [...new Set(asked.map(({ name }) => name ?? ""))];
-  let catalogue = await currentTopics(call, ids.size > 0 ? [...ids].map(numberOfTopicId) : names);
+  const { slices } = call.service;
+  const [ids, named] = [new Set<string>(), new Set<string>()];
+  await slices.each(asked ?? [], ({ name, topicId }) =>
+    topicId === NO_UUID ? named.add(name ?? "") : ids.add(topicId),
+  );
+  const names = asked === null || ids.size > 0 ? null : named;
+  let catalogue = await currentTopics(
+    call,
+    ids.size > 0 ? ids.values().map(numberOfTopicId) : names,
+  );
   if (catalogue instanceof Disconnect) return catalogue;
   const mayCreate = names !== null && call.createsTopics && request.allowAutoTopicCreation;
   const coming = mayCreate ? await createMissing(names, catalogue, call) : new Set<string>();
@@ -86,14 +83,15 @@ async function metadata(
     if (catalogue instanceof Disconnect) return catalogue;
   }
   const { cluster, topics: known, unfinished } = catalogue;
-  const describe = (topic: TopicInfo): Visible => ({
-    topic,
-    partitions: topic.partitions,
+  const isForKafkajs = mayBeKafkajs(call, "Metadata");
+  const describe = (topic: TopicInfo): TopicMetadata => ({
+    ...nameTopic(cluster, topic),
+    partitions: LazyList.for(() => describeReplicas(cluster, topic, isForKafkajs)),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? topicOperations(topic.name, call)
       : undefined,
   });
-  const byName = (name: string): Visible | TopicMetadata => {
+  const byName = (name: string): TopicMetadata => {
     if (denialOfTopic(call, name, "describe") !== null)
       return { name, errorCode: ERROR.topicAuthorizationFailed };
     if (validateTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
@@ -103,35 +101,20 @@ async function metadata(
     const topic = known.get(name);
     return topic ? describe(topic) : { name, errorCode };
   };
-  const results: (Visible | TopicMetadata)[] = [];
-  if (names !== null) await inTurns(call, names, (name) => results.push(byName(name)));
+  let topics: TopicMetadata[];
+  if (names !== null) topics = await slices.map(names, byName);
   else if (ids.size > 0) {
-    const byId = topicsById(catalogue);
-    await inTurns(call, [...ids], (topicId) => {
+    const byId = await topicsById(call, catalogue);
+    topics = await slices.map(ids, (topicId) => {
       const topic = byId.get(topicId);
+      if (topic && denialOfTopic(call, topic.name, "describe") === null) return describe(topic);
       const errorCode = topic ? ERROR.topicAuthorizationFailed : ERROR.unknownTopicId;
-      if (topic && denialOfTopic(call, topic.name, "describe") === null)
-        results.push(describe(topic));
-      else results.push({ name: null, topicId, errorCode });
+      return { name: null, topicId, errorCode };
     });
   } else {
-    await inTurns(call, [...known.values()], (topic) => {
-      if (maySee(call, topic.name)) results.push(describe(topic));
-    });
+    const visible = await slices.filter(known.values(), ({ name }) => maySee(call, name));
+    topics = await slices.map(visible, describe);
   }
-  const topics = new EncodedList();
-  await inSlices(results, pauseOf(call), (slice) => {
-    const described = slice.map((each): TopicMetadata => {
-      if (!("topic" in each)) return each;
-      const { topic, topicAuthorizedOperations } = each;
-      return {
-        ...topicMetadata(cluster, topic, mayBeKafkajs(call, "Metadata")),
-        topicAuthorizedOperations,
-      };
-    });
-    topics.errorCode ||= described.find(({ errorCode }) => errorCode)?.errorCode ?? ERROR.none;
-    encodeSlice(Metadata, call.version, "topics", topics, described);
-  });
   // Unlike GetServers this needs no right: clients ignore a response without brokers, and would
   // time out instead of reporting that they are denied.
   return {
@@ -147,82 +130,128 @@ async function metadata(
 
 /** Resolves with the topics that were missing and that the client may create, now or at a retry. */
 async function createMissing(
-  names: readonly string[],
+  names: Iterable<string>,
   { topics, unfinished }: Catalogue,
   call: Call,
 ): Promise<Set<string>> {
-  const missing: string[] = [];
-  await inTurns(call, names, (name) => {
+  const missing = new Set<string>();
+  await call.service.slices.each(names, (name) => {
     if (topics.has(name) || unfinished.has(name)) return;
     if (isReserved(name) || validateTopicName(name) !== null) return;
-    if (denialOfTopic(call, name, "create") === null) missing.push(name);
+    if (denialOfTopic(call, name, "create") === null) missing.add(name);
   });
   await Promise.all(
-    missing.slice(0, CREATIONS_MAX).map((name) =>
-      changeTopic(
-        {
-          kind: "create",
-          name,
-          partitions: CLUSTER_DEFAULT,
-          settings: newSettingsIn(call.service.settings.known),
-          isCaseSensitive: true,
-        },
-        call,
+    missing
+      .values()
+      .take(CREATIONS_MAX)
+      .map((name) =>
+        changeTopic(
+          {
+            kind: "create",
+            name,
+            partitions: CLUSTER_DEFAULT,
+            settings: newSettingsIn(call.service.settings.known),
+            isCaseSensitive: true,
+          },
+          call,
+        ),
       ),
-    ),
   );
-  return new Set(missing);
+  return missing;
 }
 
+type PageRequest = RequestOf<typeof DescribeTopicPartitions>;
+
 /** A page begins at the request's cursor, and ends in the middle of a topic if that is too long. */
-async function describePage(
-  { topics: asked, responsePartitionLimit, cursor }: RequestOf<typeof DescribeTopicPartitions>,
-  { cluster, topics: known }: Catalogue,
+async function describePartitions(
+  request: PageRequest,
   call: Call,
 ): Promise<Reply<typeof DescribeTopicPartitions>> {
-  const names =
-    asked.length === 0 ? [...known.keys()] : [...new Set(asked.map(({ name }) => name))].sort();
+  const { topics: asked, cursor } = request;
+  const { slices, topics: service } = call.service;
+  const names = await slices.unique(asked.values().map(({ name }) => name));
   if (
     cursor !== null &&
-    (cursor.partitionIndex < 0 || (asked.length > 0 && !names.includes(cursor.topicName)))
+    (cursor.partitionIndex < 0 || (names.size > 0 && !names.has(cursor.topicName)))
   )
     return { topics: asked.map(({ name }) => ({ name, errorCode: ERROR.invalidRequest })) };
-  const topics: Item<ResponseOf<typeof DescribeTopicPartitions>["topics"]>[] = [];
-  let room = Math.max(1, Math.min(responsePartitionLimit, PAGE_PARTITIONS_MAX));
-  let nextCursor: { topicName: string; partitionIndex?: number } | null = null;
-  await inTurns(call, names, (name) => {
-    if (nextCursor !== null || name < (cursor?.topicName ?? "")) return;
-    if (asked.length === 0 && !maySee(call, name)) return;
-    const topic = denialOfTopic(call, name, "describe") ??
-      known.get(name) ?? {
-        errorCode:
-          validateTopicName(name) === null ? ERROR.unknownTopicOrPartition : ERROR.invalidTopic,
-      };
-    if ("errorCode" in topic) {
-      const { errorCode } = topic;
-      const isDenied = errorCode === ERROR.topicAuthorizationFailed;
-      topics.push({
+  const first = cursor?.topicName ?? "";
+  const page = new PartitionPage(request, call);
+  if (names.size > 0) {
+    const rest = await slices.filter(names, (name) => name >= first);
+    const known = await currentTopics(call, rest);
+    if (known instanceof Disconnect) return known;
+    const ordered = await slices.run(sorted(rest, compareNames));
+    await slices.each(ordered, (name) => page.add(name, known));
+    return page.response;
+  }
+  const cluster = await currentCluster(call);
+  if (cluster instanceof Disconnect) return cluster;
+  for (let from: string | null = first; from !== null && !page.isFull;) {
+    const read: TopicPage | Fault = await service.readPage(call.caller, from);
+    if ("code" in read) return NO_TOPICS;
+    const known = await buildCatalogue(call, cluster, read.topics);
+    await slices.each(
+      known.topics.keys(),
+      (name) => !page.isFull && maySee(call, name) && page.add(name, known),
+    );
+    from = read.next;
+  }
+  return page.response;
+}
+
+/** Collects the response of DescribeTopicPartitions. It gets the topics in the order of their names. */
+class PartitionPage {
+  readonly #call: Call;
+  readonly #cursor: PageRequest["cursor"];
+  readonly #topics: Item<ResponseOf<typeof DescribeTopicPartitions>["topics"]>[] = [];
+  #room: number;
+  #nextCursor: { topicName: string; partitionIndex?: number } | null = null;
+
+  constructor({ responsePartitionLimit, cursor }: PageRequest, call: Call) {
+    this.#call = call;
+    this.#cursor = cursor;
+    this.#room = Math.max(1, Math.min(responsePartitionLimit, PAGE_PARTITIONS_MAX));
+  }
+
+  get isFull(): boolean {
+    return this.#nextCursor !== null;
+  }
+
+  get response(): ResponseOf<typeof DescribeTopicPartitions> {
+    return { topics: this.#topics, nextCursor: this.#nextCursor };
+  }
+
+  add(name: string, { cluster, topics: known }: Catalogue): void {
+    if (this.isFull) return;
+    const call = this.#call;
+    const topic = known.get(name);
+    if (denialOfTopic(call, name, "describe") !== null)
+      this.#topics.push({ name, errorCode: ERROR.topicAuthorizationFailed });
+    else if (topic === undefined) {
+      const errorCode =
+        validateTopicName(name) === null ? ERROR.unknownTopicOrPartition : ERROR.invalidTopic;
+      this.#topics.push({
         name,
         errorCode,
-        topicAuthorizedOperations: isDenied ? undefined : topicOperations(name, call),
+        topicAuthorizedOperations: topicOperations(name, call),
       });
-      return;
-    }
-    if (room === 0) {
-      nextCursor = { topicName: name };
-      return;
-    }
-    const from = name === cursor?.topicName ? cursor.partitionIndex : 0;
-    const whole = topicMetadata(cluster, topic);
-    const partitions = whole.partitions
-      .slice(from, from + room)
+    } else if (this.#room === 0) this.#nextCursor = { topicName: name };
+    else this.#addPartitions(cluster, topic);
+  }
+
+  #addPartitions(cluster: Cluster, topic: TopicInfo): void {
+    const { name } = topic;
+    const from = name === this.#cursor?.topicName ? this.#cursor.partitionIndex : 0;
+    const end = from + this.#room;
+    const partitions = describeReplicas(cluster, topic)
+      .slice(from, end)
       .map((each) => ({ ...each, eligibleLeaderReplicas: [], lastKnownElr: [] }));
-    topics.push({ ...whole, partitions, topicAuthorizedOperations: topicOperations(name, call) });
-    if (from + room < whole.partitions.length)
-      nextCursor = { topicName: name, partitionIndex: from + room };
-    room -= partitions.length;
-  });
-  return { topics, nextCursor };
+    const topicAuthorizedOperations = topicOperations(name, this.#call);
+    this.#topics.push({ ...nameTopic(cluster, topic), partitions, topicAuthorizedOperations });
+    if (end < topic.partitions.length) this.#nextCursor = { topicName: name, partitionIndex: end };
+    this.#room -= partitions.length;
+  }
 }
 
 /** The leader comes first. Tools take the first replica for the one that should lead. */
@@ -230,13 +259,13 @@ export function replicasOf({ leader, replicas }: Cluster): readonly number[] {
   return leader === null ? replicas : [...new Set([leader.nodeId, ...replicas])];
 }
 
-function topicMetadata(cluster: Cluster, topic: TopicInfo, isForKafkajs = false) {
+function describeReplicas(cluster: Cluster, topic: TopicInfo, isForKafkajs = false) {
   const { leader, leaderEpoch, liveReplicas } = cluster;
   const replicas = replicasOf(cluster);
   const offlineReplicas = replicas.filter((id) => !liveReplicas.includes(id));
   if (isForKafkajs && leader !== null && offlineReplicas.length > 0)
     offlineReplicas.push(leader.nodeId);
-  const partitions = topic.partitions.map((_, partitionIndex) => ({
+  return topic.partitions.map((_, partitionIndex) => ({
     errorCode: leader === null ? ERROR.leaderNotAvailable : ERROR.none,
     partitionIndex,
     leaderId: leader?.nodeId ?? -1,
@@ -245,12 +274,11 @@ function topicMetadata(cluster: Cluster, topic: TopicInfo, isForKafkajs = false)
     isrNodes: liveReplicas,
     offlineReplicas,
   }));
-  return {
-    name: topic.name,
-    topicId: topicIdOf(cluster, topic),
-    isInternal: isInternal(topic.name),
-    partitions,
-  };
+}
+
+function nameTopic(cluster: Cluster, topic: TopicInfo) {
+  const { name } = topic;
+  return { name, topicId: topicIdOf(cluster, topic), isInternal: isInternal(name) };
 }
 
 function topicOperations(name: string, call: Call): number {

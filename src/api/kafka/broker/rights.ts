@@ -14,8 +14,8 @@ import {
   transactionNeed,
 } from "../../service/access.ts";
 import { statusOf } from "../../service/fault-status.ts";
+import { andThen } from "../../service/slices.ts";
 import { ERROR } from "../protocol/error-codes.ts";
-import { inTurns } from "./cluster.ts";
 import { type Result, refused } from "./errors.ts";
 import { type Answer, type Call, Disconnect, type Right } from "./handler.ts";
 
@@ -154,7 +154,6 @@ export function forEach<Request, Response, In extends keyof Request, Out extends
   [asked, answered]: readonly [In, Out],
   check: (item: ItemOf<Request[In]>, call: Call, request: NoInfer<Request>) => Denial,
   refuse: (item: ItemOf<Request[In]>, denied: Result, call: Call) => NoInfer<ItemOf<Response[Out]>>,
-  { isPipelined } = { isPipelined: false },
 ): Right<Request, Response> {
   return (request, call, handle) => {
     const items = request[asked] as ItemOf<Request[In]>[];
@@ -170,10 +169,7 @@ export function forEach<Request, Response, In extends keyof Request, Out extends
         : withList(handle({ ...request, [asked]: allowed }, call), answered, (results) =>
             results.concat(refusals),
           );
-    if (!isPipelined) return inTurns(call, items, sort)?.then(answer) ?? answer();
-    // The next request would overtake one that pauses.
-    for (const item of items) sort(item);
-    return answer();
+    return andThen(call.service.slices.each(items, sort), answer);
   };
 }
 
@@ -183,13 +179,9 @@ export function forListed<Request, Response, Out extends keyof Response>(
   isAllowed: (item: ItemOf<Response[Out]>, call: Call) => boolean,
 ): Right<Request, Response> {
   return (request, call, handle) =>
-    withList(handle(request, call), answered, async (items) => {
-      const allowed: unknown[] = [];
-      await inTurns(call, items, (item) => {
-        if (isAllowed(item as ItemOf<Response[Out]>, call)) allowed.push(item);
-      });
-      return allowed;
-    });
+    withList(handle(request, call), answered, (items) =>
+      call.service.slices.filter(items, (item) => isAllowed(item as ItemOf<Response[Out]>, call)),
+    );
 }
 
 async function withList<Response>(
@@ -229,10 +221,17 @@ interface Topic<Partition = { readonly partitionIndex: number }> {
 type FailedTopic = Topic<{ readonly partitionIndex: number } & Result>;
 
 /** The result of a topic whose partitions all have the same error. */
-export function failedTopic({ name, partitions }: Topic, result: Result): FailedTopic {
+export function failedTopic(
+  { name, partitions }: Topic,
+  { errorCode, errorMessage }: Result,
+): FailedTopic {
   return {
     name,
-    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...result })),
+    partitions: partitions.map(({ partitionIndex }) => ({
+      partitionIndex,
+      errorCode,
+      errorMessage,
+    })),
   };
 }
 

@@ -2,12 +2,11 @@
 // on the wire. Decoders take the bytes after it, and throw MalformedMessage.
 
 import { decodeUtf8Lossy } from "../../../core/base/encoding/utf8.ts";
+import { type Steps, withoutPauses } from "../../../core/state/steps.ts";
 import { ApiVersions } from "./cluster-apis.ts";
 import {
-  type AnyField,
   type Api,
   type DecodedOf,
-  type EncodedList,
   type GivenOf,
   type RequestOf,
   type ResponseOf,
@@ -33,14 +32,22 @@ export function readRequestHeader(reader: Reader): RequestHeader {
 }
 
 /** Continues after `readRequestHeader`. Like Kafka, it ignores bytes after the last field. */
+export function readRequestInSteps<Of extends Api>(
+  reader: Reader,
+  api: Of,
+  version: number,
+): Steps<RequestOf<Of>> {
+  useVersion(reader, api, version);
+  reader.skipTaggedFields();
+  return api.request.readInSteps(reader);
+}
+
 export function readRequest<Of extends Api>(
   reader: Reader,
   api: Of,
   version: number,
 ): RequestOf<Of> {
-  useVersion(reader, api, version);
-  reader.skipTaggedFields();
-  return api.request.read(reader);
+  return withoutPauses(readRequestInSteps(reader, api, version));
 }
 
 export function encodeRequest<Of extends Api>(
@@ -59,35 +66,34 @@ export function encodeRequest<Of extends Api>(
   return writer.finish();
 }
 
-export function encodeResponse<Of extends Api>(
+type ResponseHeader = Pick<RequestHeader, "version" | "correlationId">;
+
+export interface EncodedResponse {
+  readonly parts: Uint8Array[];
+  /** The first error in it, or 0. */
+  readonly errorCode: number;
+}
+
+export function* encodeResponseInSteps<Of extends Api>(
   api: Of,
-  { version, correlationId }: Pick<RequestHeader, "version" | "correlationId">,
+  { version, correlationId }: ResponseHeader,
   response: ResponseOf<Of>,
-): Uint8Array[] {
+): Steps<EncodedResponse> {
   const writer = new Writer();
   useVersion(writer, api, version);
   writer.int32(correlationId);
   // A client reads this header before it knows which versions the broker has.
   if (api.key !== ApiVersions.key) writer.taggedCount(0);
-  api.response.write(writer, response);
-  return writer.finish();
+  yield* api.response.writeInSteps(writer, response);
+  return { parts: writer.finish(), errorCode: writer.errorCode };
 }
 
-/** Adds elements to a list that stands for the array `name` of a response. */
-export function encodeSlice(
-  api: Api,
-  version: number,
-  name: string,
-  list: EncodedList,
-  elements: readonly unknown[],
-): void {
-  const writer = new Writer();
-  useVersion(writer, api, version);
-  const field = api.response.type.fields?.[name]?.type.element as AnyField;
-  for (const element of elements) field.write(writer, element);
-  list.count += elements.length;
-  // Without the size of a message.
-  list.parts.push(...writer.finish().map((part, nth) => (nth === 0 ? part.subarray(4) : part)));
+export function encodeResponse<Of extends Api>(
+  api: Of,
+  header: ResponseHeader,
+  response: ResponseOf<Of>,
+): Uint8Array[] {
+  return withoutPauses(encodeResponseInSteps(api, header, response)).parts;
 }
 
 export function decodeResponse<Of extends Api>(

@@ -6,6 +6,7 @@
 
 import { EMPTY_BYTES, hexOf, putId } from "../../../core/base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../core/base/encoding/utf8.ts";
+import { type Steps, withoutPauses } from "../../../core/state/steps.ts";
 import {
   type LengthBytes,
   lengthOf,
@@ -16,6 +17,10 @@ import {
 } from "./wire.ts";
 
 const NO_VERSION = 0x7fff;
+/** In place of a length: the version lacks the field, or the field is null. */
+const [ABSENT, NULL] = [-2, -1];
+/** This many numbers or strings of an array make one step. */
+const STEP_PRIMITIVES = 64;
 
 interface Type<Decoded, Given> {
   /** As in Kafka's schemas. */
@@ -27,6 +32,14 @@ interface Type<Decoded, Given> {
   readonly fields?: Fields;
   read(reader: Reader, length: number): Decoded;
   write(writer: Writer, value: Given): void;
+  /** For arrays, and structs that contain one. */
+  readonly inSteps?: InSteps<Decoded, Given> | undefined;
+}
+
+/** Reads and writes with a step for each element, so that a long message can pause. */
+interface InSteps<Decoded, Given> {
+  read(reader: Reader, length: number): Steps<Decoded>;
+  write(writer: Writer, value: Given): Steps<void>;
 }
 
 interface Rules<Decoded> {
@@ -78,21 +91,49 @@ export class Field<Decoded, Given = Decoded> {
   }
 
   read(reader: Reader): Decoded {
+    const length = this.#readLength(reader);
+    if (length >= 0) return this.type.read(reader, length);
+    return length === ABSENT ? this.rules.default : (null as Decoded);
+  }
+
+  *readInSteps(reader: Reader): Steps<Decoded> {
+    const { inSteps } = this.type;
+    if (inSteps === undefined) return this.read(reader);
+    const length = this.#readLength(reader);
+    if (length >= 0) return yield* inSteps.read(reader, length);
+    return length === ABSENT ? this.rules.default : (null as Decoded);
+  }
+
+  #readLength(reader: Reader): number {
     const { type, rules } = this;
-    if (reader.version < rules.since || reader.version > rules.until) return rules.default;
+    if (reader.version < rules.since || reader.version > rules.until) return ABSENT;
     const length = type.width === undefined ? 0 : reader.length(type.width);
-    if (length >= 0) return type.read(reader, length);
+    if (length >= 0) return length;
     if (reader.version < rules.nullableSince)
       throw new MalformedMessage("a required field is null");
-    return null as Decoded;
+    return NULL;
   }
 
   write(writer: Writer, given: Given | undefined): void {
+    const value = this.#beginWrite(writer, given);
+    if (value !== null) this.type.write(writer, value);
+  }
+
+  *writeInSteps(writer: Writer, given: Given | undefined): Steps<void> {
+    const { inSteps } = this.type;
+    if (inSteps === undefined) return this.write(writer, given);
+    const value = this.#beginWrite(writer, given);
+    if (value !== null) yield* inSteps.write(writer, value);
+  }
+
+  /** Returns the value that is still to be written. It writes a null itself. */
+  #beginWrite(writer: Writer, given: Given | undefined): Given | null {
     const { type, rules } = this;
-    if (writer.version < rules.since || writer.version > rules.until) return;
+    if (writer.version < rules.since || writer.version > rules.until) return null;
     const value = given === undefined ? rules.default : given;
-    if (value !== null) type.write(writer, value as Given);
-    else writer.length(type.width as LengthBytes, writer.version < rules.nullableSince ? 0 : -1);
+    if (value === null)
+      writer.length(type.width as LengthBytes, writer.version < rules.nullableSince ? 0 : -1);
+    return value as Given | null;
   }
 }
 
@@ -109,12 +150,21 @@ type GivenStruct<Of extends Fields> = {
 type Struct<Of extends Fields> = Field<DecodedStruct<Of>, GivenStruct<Of>>;
 type List<Of extends AnyField> = Field<readonly DecodedOf<Of>[], readonly GivenOf<Of>[]>;
 
-/** Stands for a long array whose elements were encoded earlier, in slices. */
-export class EncodedList extends Array<never> {
-  /** The first error of an element, for metrics. */
-  errorCode = 0;
-  count = 0;
-  readonly parts: Uint8Array[] = [];
+/**
+ * Stands for an array of a response whose elements are made only when it is encoded, so that those of
+ * a long response are never in memory together. `make` must not depend on state that changes.
+ */
+export class LazyList extends Array<never> {
+  readonly make: () => readonly unknown[];
+
+  private constructor(make: () => readonly unknown[]) {
+    super();
+    this.make = make;
+  }
+
+  static for<Element>(make: () => readonly Element[]): readonly Element[] {
+    return new LazyList(make);
+  }
 }
 
 function integer(name: "int8" | "int16" | "int32" | "int64"): Field<number> {
@@ -218,10 +268,36 @@ export function struct<Of extends Fields>(fields: Of): Struct<Of> {
   const list = Object.entries(fields).map(([name, field]) => ({ name, field }));
   const tagged = list.filter(({ field }) => field.rules.tag !== undefined);
   const zero = Object.fromEntries(list.map(({ name, field }) => [name, field.rules.default]));
+  const writeTagged = (writer: Writer, value: GivenStruct<Of>): void => {
+    writer.taggedCount(tagged.length);
+    for (const { name, field } of tagged) {
+      const given = value[name] ?? field.rules.default;
+      writer.tagged(field.rules.tag as number, (to) => field.type.write(to, given));
+    }
+  };
+  const inSteps: InSteps<DecodedStruct<Of>, GivenStruct<Of>> = {
+    *read(reader) {
+      const value: Record<string, unknown> = {};
+      for (const { name, field } of list)
+        value[name] = field.type.inSteps ? yield* field.readInSteps(reader) : field.read(reader);
+      reader.skipTaggedFields();
+      return value as DecodedStruct<Of>;
+    },
+    *write(writer, value) {
+      writer.noteError(value);
+      for (const { name, field } of list) {
+        if (field.type.inSteps) yield* field.writeInSteps(writer, value[name]);
+        else field.write(writer, value[name]);
+      }
+      writeTagged(writer, value);
+    },
+  };
   return new Field<DecodedStruct<Of>, GivenStruct<Of>>({
     name: "struct",
     zero: zero as DecodedStruct<Of>,
     fields,
+    // PERF: most structs have no array, and need no generator.
+    inSteps: list.some(({ field }) => field.type.inSteps) ? inSteps : undefined,
     read(reader) {
       const value: Record<string, unknown> = {};
       for (const { name, field } of list) value[name] = field.read(reader);
@@ -229,12 +305,9 @@ export function struct<Of extends Fields>(fields: Of): Struct<Of> {
       return value as DecodedStruct<Of>;
     },
     write(writer, value) {
+      writer.noteError(value);
       for (const { name, field } of list) field.write(writer, value[name]);
-      writer.taggedCount(tagged.length);
-      for (const { name, field } of tagged) {
-        const given = value[name] ?? field.rules.default;
-        writer.tagged(field.rules.tag as number, (to) => field.type.write(to, given));
-      }
+      writeTagged(writer, value);
     },
   });
 }
@@ -244,12 +317,20 @@ export function optional<Of extends Fields>(
   fields: Of,
 ): Field<DecodedStruct<Of> | null, GivenStruct<Of> | null> {
   const { type } = struct(fields);
+  const { inSteps } = type;
   const marked: typeof type = {
     ...type,
     width: 1,
     write(writer, value) {
       writer.length(1, 1);
       type.write(writer, value);
+    },
+    inSteps: inSteps && {
+      read: inSteps.read,
+      write(writer, value) {
+        writer.length(1, 1);
+        return inSteps.write(writer, value);
+      },
     },
   };
   return new Field(marked).nullable().or(null);
@@ -259,26 +340,36 @@ export function array<Of extends AnyField>(element: Of): List<Of>;
 export function array<Of extends Fields>(fields: Of): List<Struct<Of>>;
 export function array(of: AnyField | Fields): AnyField {
   const element: AnyField = of instanceof Field ? of : struct(of);
+  const isNested = element.type.inSteps !== undefined;
+  const stepElements = element.type.fields === undefined ? STEP_PRIMITIVES : 1;
+  const inSteps: InSteps<readonly unknown[], readonly unknown[]> = {
+    *read(reader, length) {
+      reader.expectElements(length);
+      const values = new Array<unknown>(length);
+      for (let at = 0; at < length; at++) {
+        values[at] = isNested ? yield* element.readInSteps(reader) : element.read(reader);
+        if ((at + 1) % stepElements === 0) yield 1;
+      }
+      return values;
+    },
+    *write(writer, given) {
+      const values = given instanceof LazyList ? given.make() : given;
+      writer.length(4, values.length);
+      for (let at = 0; at < values.length; at++) {
+        if (isNested) yield* element.writeInSteps(writer, values[at]);
+        else element.write(writer, values[at]);
+        if ((at + 1) % stepElements === 0) yield 1;
+      }
+    },
+  };
   return new Field<readonly unknown[]>({
     name: "array",
     zero: [],
     width: 4,
     element,
-    read(reader, length) {
-      reader.expectElements(length);
-      const values = new Array<unknown>(length);
-      for (let at = 0; at < length; at++) values[at] = element.read(reader);
-      return values;
-    },
-    write(writer, values) {
-      if (values instanceof EncodedList) {
-        writer.length(4, values.count);
-        for (const part of values.parts) writer.bytes(part);
-        return;
-      }
-      writer.length(4, values.length);
-      for (const value of values) element.write(writer, value);
-    },
+    inSteps,
+    read: (reader, length) => withoutPauses(inSteps.read(reader, length)),
+    write: (writer, values) => withoutPauses(inSteps.write(writer, values)),
   });
 }
 

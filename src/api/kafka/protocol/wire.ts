@@ -114,11 +114,17 @@ export class Reader {
 export class Writer {
   version = 0;
   isFlexible = false;
+  /** The first error of a struct that was written, for metrics. */
+  errorCode = 0;
   readonly #parts: Uint8Array[] = [];
   #chunk = allocateInSlab(CHUNK_BYTES_MIN);
   /** The chunk's bytes before this position are in `#parts`. */
   #start = 0;
   #at = 4;
+
+  noteError(struct: object): void {
+    this.errorCode ||= (struct as { readonly errorCode?: number }).errorCode ?? 0;
+  }
 
   int8(value: number): void {
     const at = this.#advance(1);

@@ -24,9 +24,14 @@ import {
   type NodeRequests,
 } from "../node-requests.ts";
 import { placeOf } from "../topic-places.ts";
+import { takePage } from "./pages.ts";
 
 type Fetched = { readonly kind: "cursor"; readonly cursor: CursorInfo };
-type Cursors = { readonly kind: "cursors"; readonly cursors: readonly CursorInfo[] };
+type Cursors = {
+  readonly kind: "cursors";
+  readonly cursors: readonly CursorInfo[];
+  readonly next: string;
+};
 
 export class CursorRequests {
   readonly #node: NodeRequests;
@@ -72,11 +77,15 @@ export class CursorRequests {
     const answer = await this.#node.ask(caller, { kind: "read-cursors", names: null });
     if (answer.kind !== "cursors") return { kind: "fault", fault: faultOf(answer) };
     const begins = answer.cursors.filter(({ name }) => name.startsWith(prefix));
-    const cursors = this.#access.filter(caller, (allows) =>
-      begins.filter(({ name }) => allows(cursorNeed(name))),
-    );
-    if ("code" in cursors) return { kind: "fault", fault: cursors };
-    return { kind: "cursors", cursors };
+    const page = await takePage<CursorInfo, CursorInfo>(begins, request.from, {
+      getName: ({ name }) => name,
+      keepVisible: (cursors) =>
+        this.#access.keepAllowed(caller, this.#node.slices, cursors, (cursor, allows) =>
+          allows(cursorNeed(cursor.name)) ? cursor : null,
+        ),
+    });
+    if ("code" in page) return { kind: "fault", fault: page };
+    return { kind: "cursors", cursors: page.items, next: page.next };
   }
 
   async fence(

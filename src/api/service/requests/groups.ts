@@ -4,6 +4,7 @@
 
 import type { Fault } from "../../../core/base/faults.ts";
 import { type Micros, millis, type Offset, type PartitionId } from "../../../core/base/ids.ts";
+import { nameAfter } from "../../../core/base/names.ts";
 import {
   type GroupCommit,
   type GroupOffset,
@@ -23,6 +24,7 @@ import type {
 import { type Access, groupNeed, type Need, type OperationOn, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+import { inChunks } from "../slices.ts";
 
 /** What a member owns. */
 export interface Membership {
@@ -47,6 +49,9 @@ const NEED_NO_CONFIRMATION: ReadonlySet<Fault["code"]> = new Set([
   "malformed",
   "not-leader",
 ]);
+
+/** The node looks up this many partitions in one step. */
+const STEP_PARTITIONS = 10_000;
 
 export class GroupRequests {
   readonly #node: NodeRequests;
@@ -173,6 +178,21 @@ export class GroupRequests {
     caller: Caller,
     partitions: readonly (PartitionId | TopicPlace)[],
   ): Promise<Found | Fault> {
+    if (partitions.length <= STEP_PARTITIONS) return this.#findInOneStep(caller, partitions);
+    const all: Found[number][] = [];
+    for (const chunk of inChunks(partitions, STEP_PARTITIONS)) {
+      await this.#node.slices.pause();
+      const found = await this.#findInOneStep(caller, chunk);
+      if ("code" in found) return found;
+      all.push(...found);
+    }
+    return all;
+  }
+
+  async #findInOneStep(
+    caller: Caller,
+    partitions: readonly (PartitionId | TopicPlace)[],
+  ): Promise<Found | Fault> {
     const request = { kind: "read-partitions", partitions, isLive: true } as const;
     let answer = await this.#node.ask(caller, request);
     if (answer.kind === "fault" && answer.fault.code === "not-leader") {
@@ -223,18 +243,25 @@ export class GroupRequests {
         from: next,
       });
       if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
-      const visible = this.#access.filter(caller, (allows) =>
-        answer.groups.flatMap((group) => this.#visiblePart(group, allows) ?? []),
+      const visible = await this.#access.keepAllowed(
+        caller,
+        this.#node.slices,
+        answer.groups,
+        (group, allows) => this.#visiblePart(group, allows),
       );
       if ("code" in visible) return { kind: "fault", fault: visible };
       groups.push(...visible);
       next = answer.next;
+      if (next !== undefined) await this.#node.slices.pause();
     } while (next !== undefined && (from === null || groups.length === 0));
     if (name !== "" && groups.length === 0) {
       return { kind: "fault", fault: { code: "group-not-found", group: name } };
     }
-    // The client may not be allowed to see the next group, so it gets the lowest possible name.
-    return { kind: "groups", groups, next: next === undefined ? "" : `${groups.at(-1)?.name}\0` };
+    return {
+      kind: "groups",
+      groups,
+      next: next === undefined ? "" : nameAfter(groups.at(-1)?.name ?? ""),
+    };
   }
 
   #visiblePart(group: GroupInfo, allows: (need: Need) => boolean): GroupInfo | null {

@@ -5,6 +5,7 @@ import {
   type AccessChange,
   describeAccessChange,
   NO_CHANGE,
+  subjectOfRule,
 } from "../../../core/entries/access.ts";
 import type {
   ExplainAccessRequest,
@@ -17,6 +18,7 @@ import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requ
 import type { RightsLease } from "../rights/lease.ts";
 import { canonicalHost } from "../rights/matching.ts";
 import { validateAccessChange } from "../rights/validation.ts";
+import { takePage } from "./pages.ts";
 
 export class RightRequests {
   readonly lease: RightsLease;
@@ -72,14 +74,27 @@ export class RightRequests {
     return result;
   }
 
-  async list(caller: Caller): Promise<ListAccessResponse | Faulted> {
+  async list(caller: Caller, from?: string): Promise<ListAccessResponse | Faulted> {
     const fault =
       this.#access.refusal(caller, LIST_RIGHTS) ??
       (await this.#node.freshen(caller, "linearizable"));
     if (fault !== null) return { kind: "fault", fault };
     const { mode = "off", credentials = [], rules = [] } = this.lease.views?.committed.all() ?? {};
-    const users = [...new Set(credentials.map(({ user }) => user))];
-    return { mode, users, fileUsers: [...this.#access.fileUsers.keys()], rules };
+    const users = new Set(credentials.map(({ user }) => user));
+    const bySubject = Map.groupBy(rules, subjectOfRule);
+    const page = await takePage<string, string>([...users.union(bySubject)], from, {
+      getName: (subject) => subject,
+      weigh: (subject) => 1 + (bySubject.get(subject)?.length ?? 0),
+      keepVisible: (subjects) => subjects,
+    });
+    if ("code" in page) return { kind: "fault", fault: page };
+    return {
+      mode,
+      users: page.items.filter((subject) => users.has(subject)),
+      fileUsers: [...this.#access.fileUsers.keys()],
+      rules: page.items.flatMap((subject) => bySubject.get(subject) ?? []),
+      next: page.next,
+    };
   }
 
   async explain(

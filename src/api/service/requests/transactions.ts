@@ -7,6 +7,7 @@ import type { ProducerChange } from "../../../core/entries/transactions.ts";
 import type { TransactionInfo } from "../../../core/ports/client-requests.ts";
 import type {
   EndTransactionRequest,
+  ListTransactionsResponse,
   OpenSessionRequest,
   OpenTransaction,
   SessionResponse,
@@ -22,6 +23,7 @@ import {
 import type { Caller } from "../caller.ts";
 import { type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
 import type { GroupRequests } from "./groups.ts";
+import { takePage } from "./pages.ts";
 
 type Changed = Promise<SessionResponse | Faulted>;
 
@@ -56,26 +58,16 @@ export class TransactionRequests {
     return this.#change(caller, { ...endOf(id, request, "commit"), commits });
   }
 
-  async list(caller: Caller): Promise<{ transactions: OpenTransaction[] } | Faulted> {
+  async list(caller: Caller, from?: string): Promise<ListTransactionsResponse | Faulted> {
     const open = await this.#readOpen(caller, null);
     if ("code" in open) return refused(open);
-    const transactions = this.#access.filter(caller, (allows) => {
-      // In the policy, an administrator of the cluster sees all of them.
-      const maySee = (need: Need): boolean =>
-        allows(need) || allows({ ...need, object: WHOLE_LOG, anyOf: ["admin"] });
-      return open
-        .filter(({ id }) => maySee(transactionNeed(id, "describe")))
-        .map(({ id, timestamp: startedMs, timeoutMs, partitions }) => {
-          const held = partitions.flatMap(({ topic, partition, firstOffset }) =>
-            firstOffset !== null && maySee(topicNeed(topic, "describe"))
-              ? [{ topic, partition, firstOffset }]
-              : [],
-          );
-          return { id, startedMs, timeoutMs, partitions: held };
-        });
+    const page = await takePage<TransactionInfo, OpenTransaction>(open, from, {
+      getName: ({ id }) => id,
+      weigh: ({ partitions }) => 1 + partitions.length,
+      keepVisible: (some) => this.#access.keepAllowed(caller, this.#node.slices, some, showOpen),
     });
-    if ("code" in transactions) return refused(transactions);
-    return { transactions: transactions.sort((a, b) => a.startedMs - b.startedMs) };
+    if ("code" in page) return refused(page);
+    return { transactions: page.items.sort((a, b) => a.startedMs - b.startedMs), next: page.next };
   }
 
   async abort(caller: Caller, id: string): Changed {
@@ -101,6 +93,23 @@ export class TransactionRequests {
     const result = await this.#node.transact(caller, change);
     return "code" in result ? refused(result) : result;
   }
+}
+
+/** The part of a transaction that the client may see, if any. */
+function showOpen(
+  { id, timestamp: startedMs, timeoutMs, partitions }: TransactionInfo,
+  allows: (need: Need) => boolean,
+): OpenTransaction | null {
+  // In the policy, an administrator of the cluster sees all of them.
+  const maySee = (need: Need): boolean =>
+    allows(need) || allows({ ...need, object: WHOLE_LOG, anyOf: ["admin"] });
+  if (!maySee(transactionNeed(id, "describe"))) return null;
+  const held = partitions.flatMap(({ topic, partition, firstOffset }) =>
+    firstOffset !== null && maySee(topicNeed(topic, "describe"))
+      ? [{ topic, partition, firstOffset }]
+      : [],
+  );
+  return { id, startedMs, timeoutMs, partitions: held };
 }
 
 function endOf(id: string, { producerId, epoch }: SessionResponse, outcome: "commit" | "abort") {

@@ -2,6 +2,7 @@
 // its committed state.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { firstByName } from "../../base/names.ts";
 import { CONSUMER_TYPE } from "../../entries/groups.ts";
 import type { GroupDescription } from "../../groups/group-requests.ts";
 import type {
@@ -15,12 +16,15 @@ import type { State } from "../../state/state.ts";
 
 /** A page of the list ends once its groups weigh this much. */
 const PAGE_WEIGHT = 10_000;
+/** A page of topics by name ends once it has this many partitions. */
+const PAGE_PARTITIONS = 4000;
 
 export function groupsAnswer(
   state: State,
-  { requestId, names, from = "", isLive }: Extract<ClientRequest, { kind: "read-groups" }>,
+  request: Extract<ClientRequest, { kind: "read-groups" }>,
   leader?: { describe(group: string): GroupDescription | null },
 ): Answer {
+  const { requestId, names, from = "", isLive, offsetsIn } = request;
   const groups: GroupInfo[] = [];
   const live = new Map<string, GroupDescription>();
   const answer = { kind: "groups", requestId, groups, ...(isLive ? { live } : {}) } as const;
@@ -31,21 +35,46 @@ export function groupsAnswer(
     if (described?.members.length) live.set(name, described);
     const view = state.groups.view(name, state.committed.timestamp);
     if (view === null) continue;
-    const info = infoOf(state, view);
+    const selected = { group: view.group, offsets: selectOffsets(state, view, offsetsIn) };
+    const info = infoOf(state, selected);
     groups.push(info);
     weight += info.offsets.reduce(
       (sum, { metadata }) => sum + metadata.length / 64,
-      weightOf(view),
+      weightOf(selected),
     );
   }
   return answer;
+}
+
+/** A group with those of its offsets that were asked for. */
+type Selected = Pick<GroupView, "group" | "offsets">;
+
+function selectOffsets(
+  { topics }: State,
+  view: GroupView,
+  names: readonly string[] | undefined,
+): Selected["offsets"] {
+  if (names === undefined) return view.offsets;
+  const wanted = new Set(names.values().flatMap((name) => topics.partitionsOf(name)));
+  return wanted.size === 0 ? [] : view.offsets.filter(({ partition }) => wanted.has(partition));
 }
 
 export function topicsAnswer(
   { topics }: State,
   request: Extract<ClientRequest, { kind: "read-topics" }>,
 ): Answer {
-  const { requestId, from } = request;
+  const { requestId, from, fromName } = request;
+  if (fromName !== undefined) {
+    const names: string[] = [];
+    let size = 0;
+    for (const { name, partitions } of firstByName(topics.all, fromName, PAGE_PARTITIONS + 1)) {
+      if (size >= PAGE_PARTITIONS)
+        return { kind: "topics", requestId, topics: topics.infos(names), nextName: name };
+      names.push(name);
+      size += partitions.length;
+    }
+    return { kind: "topics", requestId, topics: topics.infos(names) };
+  }
   if (from === undefined) return { kind: "topics", requestId, topics: topics.infos(request.names) };
   const { names, ...page } = topics.page(from);
   return { kind: "topics", requestId, topics: topics.infos(names), page };
@@ -70,7 +99,7 @@ export function partitionsAnswer(
 }
 
 /** About the number of items in a description of the group. */
-function weightOf({ group, offsets }: GroupView): number {
+function weightOf({ group, offsets }: Selected): number {
   let weight = 1 + offsets.length;
   for (const { topics, partitions } of group.generation.members)
     weight += 1 + topics.length + partitions.length;
@@ -78,7 +107,7 @@ function weightOf({ group, offsets }: GroupView): number {
 }
 
 /** The topics that a group's members want, or wanted last, and those in which it has offsets. */
-export function topicsOf({ topics }: State, { group, offsets }: GroupView): string[] {
+export function topicsOf({ topics }: State, { group, offsets }: Selected): string[] {
   const { members, former } = group.generation;
   const names = new Set(former?.topics);
   for (const list of new Set(members.map((member) => member.topics)))
@@ -97,7 +126,7 @@ export function placesOf({ topics }: State, ids: readonly PartitionId[]): Partit
   return places;
 }
 
-function infoOf(state: State, view: GroupView): GroupInfo {
+function infoOf(state: State, view: Selected): GroupInfo {
   const { name, generation, timestamp } = view.group;
   const members = generation.members.map(({ id, instance, topics, partitions }) => {
     return { id, instance, topics, partitions: placesOf(state, partitions) };

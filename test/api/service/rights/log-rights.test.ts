@@ -17,6 +17,7 @@ import {
   validateCredential,
   validateNewRule,
 } from "../../../../src/api/service/rights/validation.ts";
+import { Slices } from "../../../../src/api/service/slices.ts";
 import {
   type Instant,
   type LogIndex,
@@ -308,13 +309,14 @@ test("a member that cannot confirm its rules explains neither an allowance nor a
 
 test("a list is refused, not shortened, while a right is unknown", async () => {
   const { access, world } = await memberWith("allow ann read topic/a");
+  const slices = new Slices({ now: () => 0 as Instant }, setImmediate);
   const list = () =>
-    access.filter(overTls("ann"), (allows) =>
-      ["topic/a", "topic/b"].filter((name) => allows(needOf("read", name) as Need)),
+    access.keepAllowed(overTls("ann"), slices, ["topic/a", "topic/b"], (name, allows) =>
+      allows(needOf("read", name) as Need) ? name : null,
     );
-  expect(list()).toEqual(["topic/a"]);
+  expect(await list()).toEqual(["topic/a"]);
   world.ms = 10_000;
-  expect(list()).toMatchObject({ code: "not-serving" });
+  expect(await list()).toMatchObject({ code: "not-serving" });
 });
 
 test.each([

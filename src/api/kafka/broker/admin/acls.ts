@@ -9,14 +9,17 @@ import {
   PATTERN_TYPES,
   PERMISSIONS,
   RESOURCE_TYPES,
+  subjectOfRule,
 } from "../../../../core/entries/access.ts";
+import type { Steps } from "../../../../core/state/steps.ts";
 import { GRANT, LIST_RIGHTS, type Need } from "../../../service/access.ts";
 import { coversName } from "../../../service/rights/matching.ts";
 import { validateNewRule } from "../../../service/rights/validation.ts";
+import { eachInSteps, inChunks, type Sliced } from "../../../service/slices.ts";
 import { CreateAcls, DeleteAcls, DescribeAcls } from "../../protocol/cluster-apis.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
-import { currentCluster, inTurns } from "../cluster.ts";
+import { currentCluster } from "../cluster.ts";
 import { OK, type Result, refused, resultOf } from "../errors.ts";
 import { type Call, Disconnect, type Handler, type Reply, type Right, serve } from "../handler.ts";
 import { asIs, denialOfCluster } from "../rights.ts";
@@ -30,7 +33,7 @@ const [ANY, MATCH] = [1, 2];
 /** The codes of the first values in the lists of entries/access.ts. */
 const [FIRST, FIRST_PATTERN] = [2, 3];
 /** The rules in one entry. */
-const SLICE_RULES = 100;
+const ENTRY_RULES = 100;
 
 export const ACL_HANDLERS: readonly Handler[] = [
   serve(DescribeAcls, ifEnabled(LIST_RIGHTS, asIs), describe),
@@ -49,7 +52,7 @@ export const ACL_HANDLERS: readonly Handler[] = [
 /** The handler runs on a member that has caught up, so a tool sees its own changes at every broker. */
 export function ifEnabled<Request, Response>(
   need: Need,
-  refuse: (request: NoInfer<Request>, denied: Result) => NoInfer<Response>,
+  refuse: (request: NoInfer<Request>, denied: Result, call: Call) => Sliced<NoInfer<Response>>,
   ifDisabled: (call: Call) => Result | null = () => DISABLED,
 ): Right<Request, Response> {
   return async (request, call, handle) => {
@@ -57,7 +60,7 @@ export function ifEnabled<Request, Response>(
     if (cluster instanceof Disconnect) return cluster;
     const { lease } = call.service.rights;
     const denied = lease.views === null ? ifDisabled(call) : denialOfCluster(call, need);
-    return denied === null ? handle(request, call) : refuse(request, denied);
+    return denied === null ? handle(request, call) : refuse(request, denied, call);
   };
 }
 
@@ -83,11 +86,11 @@ async function changeRules(
     Number((permission === "allow") === (list === "addRules"));
   const ordered = [...rules].sort((a, b) => widens(a) - widens(b));
   const results = new Map<AccessRule, Result>();
-  for (let from = 0, result = OK; from < ordered.length; from += SLICE_RULES) {
-    const slice = ordered.slice(from, from + SLICE_RULES);
-    if (result === OK) result = await changeRights(call, { [list]: slice });
-    for (const rule of slice) results.set(rule, result);
-  }
+  let result = OK;
+  await call.service.slices.mapInOrder(inChunks(ordered, ENTRY_RULES), async (chunk) => {
+    if (result === OK) result = await changeRights(call, { [list]: chunk });
+    for (const rule of chunk) results.set(rule, result);
+  });
   return results;
 }
 
@@ -95,8 +98,8 @@ async function create(
   { creations }: RequestOf<typeof CreateAcls>,
   call: Call,
 ): Promise<Reply<typeof CreateAcls>> {
-  const checked: (AccessRule | string)[] = [];
-  await inTurns(call, creations, (given) => {
+  const { slices } = call.service;
+  const checked = await slices.map(creations, (given) => {
     const rule = {
       principal: given.principal,
       resourceType: RESOURCE_TYPES[given.resourceType - FIRST] ?? `${given.resourceType}`,
@@ -107,7 +110,7 @@ async function create(
       permission: PERMISSIONS[given.permissionType - FIRST] ?? `${given.permissionType}`,
       host: given.host,
     } as AccessRule;
-    checked.push(validateNewRule(rule, call.service.access) ?? rule);
+    return validateNewRule(rule, call.service.access) ?? rule;
   });
   const stored = await changeRules(
     call,
@@ -115,21 +118,23 @@ async function create(
     checked.filter((each) => typeof each !== "string"),
   );
   return {
-    results: checked.map((each) =>
+    results: await slices.map(checked, (each) =>
       typeof each === "string" ? refused(ERROR.invalidRequest, each) : (stored.get(each) as Result),
     ),
   };
 }
 
-function describe(filter: Filter, call: Call): Reply<typeof DescribeAcls> {
+async function describe(filter: Filter, call: Call): Promise<Reply<typeof DescribeAcls>> {
   const matches = matcherOf(filter);
   if (matches === null) return UNKNOWN_CODE;
   const resources = new Map<string, Binding & { acls: Binding[] }>();
-  for (const binding of allRules(call).filter(matches).map(bindingOf)) {
+  await call.service.slices.each(findCandidates(filter, call), (rule) => {
+    if (!matches(rule)) return;
+    const binding = bindingOf(rule);
     const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`;
     if (resources.get(key)?.acls.push(binding) === undefined)
       resources.set(key, { ...binding, acls: [binding] });
-  }
+  });
   return { ...OK, resources: [...resources.values()] };
 }
 
@@ -137,16 +142,8 @@ async function remove(
   { filters }: RequestOf<typeof DeleteAcls>,
   call: Call,
 ): Promise<Reply<typeof DeleteAcls>> {
-  const all = allRules(call);
-  const found: (AccessRule[] | null)[] = [];
-  // Overlapping filters must not multiply the response without limit.
-  let room = 4 * all.length + filters.length;
-  await inTurns(call, filters, (filter) => {
-    const matches = room < 0 ? null : matcherOf(filter);
-    found.push(matches && all.filter(matches));
-    room -= found.at(-1)?.length ?? 0;
-  });
-  if (room < 0)
+  const found = await call.service.slices.run(findMatches(filters, call));
+  if (found === null)
     return {
       filterResults: filters.map(() =>
         refused(ERROR.invalidRequest, "too many filters match the same rules"),
@@ -157,7 +154,7 @@ async function remove(
     "removeRules",
     new Set(found.flatMap((rules) => rules ?? [])),
   );
-  const filterResults = found.map((rules) => {
+  const filterResults = await call.service.slices.map(found, (rules) => {
     if (rules === null) return UNKNOWN_CODE;
     const failure = rules.map((rule) => removed.get(rule)).find((result) => result !== OK);
     return failure ?? { ...OK, matchingAcls: rules.map((rule) => ({ ...OK, ...bindingOf(rule) })) };
@@ -165,8 +162,35 @@ async function remove(
   return { filterResults };
 }
 
-function allRules({ service }: Call): readonly AccessRule[] {
-  return service.rights.lease.views?.committed.all().rules ?? [];
+/** The rules of each filter, or null for an invalid one. Null if they match too many. */
+function* findMatches(
+  filters: readonly Filter[],
+  call: Call,
+): Steps<(AccessRule[] | null)[] | null> {
+  const found: (AccessRule[] | null)[] = [];
+  // Overlapping filters must not multiply the response without limit.
+  let room = 4 * (call.service.rights.lease.views?.committed.summary().rules ?? 0) + filters.length;
+  for (const filter of filters) {
+    const matches = matcherOf(filter);
+    const rules: AccessRule[] = [];
+    if (matches !== null)
+      yield* eachInSteps(findCandidates(filter, call), (rule) => matches(rule) && rules.push(rule));
+    found.push(matches && rules);
+    room -= rules.length;
+    if (room < 0) return null;
+    yield 1;
+  }
+  return found;
+}
+
+/** The rules that a filter may match. One that names a user needs only that user's. */
+function findCandidates(
+  { principalFilter: principal }: Filter,
+  { service }: Call,
+): readonly AccessRule[] {
+  const view = service.rights.lease.views?.committed;
+  if (view === undefined) return [];
+  return principal === null ? view.all().rules : view.rulesOf(subjectOfRule({ principal }));
 }
 
 /** Null if the filter has an unknown code. */

@@ -4,7 +4,7 @@
 import { newSettingsIn } from "../../../../core/entries/cluster-settings.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
-import type { Item, RequestOf } from "../../protocol/schema.ts";
+import { type Item, LazyList, type RequestOf } from "../../protocol/schema.ts";
 import {
   AlterConfigs,
   DescribeConfigs,
@@ -61,8 +61,8 @@ export const CONFIG_HANDLERS: readonly Handler[] = [
     AlterConfigs,
     forEach(["resources", "responses"], denialOfChange, refusalOf),
     namesIn,
-    ({ resources: given, validateOnly }, known, call) => {
-      const resources = given.map(({ configs, ...resource }) => {
+    async ({ resources: given, validateOnly }, known, call) => {
+      const resources = await call.service.slices.map(given, ({ configs, ...resource }) => {
         return {
           ...resource,
           configs: configs.map((config) => ({ ...config, configOperation: SET })),
@@ -94,39 +94,47 @@ function namesIn({ resources }: { readonly resources: readonly Resource[] }): st
   return resources.map(({ resourceName }) => resourceName);
 }
 
-function describeConfigs(
+async function describeConfigs(
   { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof DescribeConfigs>,
   known: Catalogue,
   call: Call,
-): Reply<typeof DescribeConfigs> {
+): Promise<Reply<typeof DescribeConfigs>> {
   const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
-  const describe = ({ resourceType, resourceName: name }: Resource): Described[] | Result => {
-    if (resourceType === BROKER) return brokerConfigsOf(name, known.cluster, call);
-    if (resourceType === GROUP) return groupConfigsOf(call);
+  const describe = ({
+    resourceType,
+    resourceName: name,
+  }: Resource): (() => Described[]) | Result => {
+    if (resourceType === BROKER) {
+      const configs = brokerConfigsOf(name, known.cluster, call);
+      return Array.isArray(configs) ? () => configs : configs;
+    }
+    if (resourceType === GROUP) return () => groupConfigsOf(call);
     if (resourceType !== TOPIC)
       return refused(ERROR.invalidRequest, "only topics, brokers and groups have a configuration");
     const topic = known.topics.get(name);
     return topic
-      ? topicConfigsOf(topic.stored ?? topic.settings, topic.localRetention ? offloading : plain)
+      ? () =>
+          topicConfigsOf(topic.stored ?? topic.settings, topic.localRetention ? offloading : plain)
       : (refusalOfName(name) ?? unknownTopic(name));
   };
+  const show = (config: Described) => ({
+    ...config,
+    synonyms: includeSynonyms ? [{ ...config, source: config.configSource }] : [],
+    documentation: includeDocumentation ? config.documentation : null,
+  });
+  const { slices } = call.service;
   // Repeating a name must not multiply the response.
-  const unique = new Map(
-    resources.map((each) => [`${each.resourceType} ${each.resourceName}`, each]),
+  const unique = new Map<string, (typeof resources)[number]>();
+  await slices.each(resources, (each) =>
+    unique.set(`${each.resourceType} ${each.resourceName}`, each),
   );
-  const results = [...unique.values()].map(({ configurationKeys: keys, ...resource }) => {
-    const all = describe(resource);
-    if (!Array.isArray(all)) return { ...resource, ...all };
-    const wanted = keys?.length ? all.filter(({ name }) => keys.includes(name)) : all;
-    const configs = wanted.map((config) => {
-      const synonyms = includeSynonyms ? [{ ...config, source: config.configSource }] : [];
-      return {
-        ...config,
-        synonyms,
-        documentation: includeDocumentation ? config.documentation : null,
-      };
-    });
-    return { ...resource, configs };
+  const results = await slices.map(unique.values(), (resource) => {
+    const { resourceType, resourceName, configurationKeys: keys } = resource;
+    const listAll = describe(resource);
+    if (typeof listAll !== "function") return refusalOf(resource, listAll);
+    const isWanted = ({ name }: Described): boolean => !keys?.length || keys.includes(name);
+    const configs = LazyList.for(() => listAll().filter(isWanted).map(show));
+    return { resourceType, resourceName, configs };
   });
   return { results };
 }
@@ -142,6 +150,7 @@ async function alterConfigs(
     resourceName,
   });
   const responses = await resultsOf(
+    call,
     resources,
     nameOf,
     ({ resourceType, resourceName: name, configs }) => {

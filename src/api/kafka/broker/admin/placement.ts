@@ -11,11 +11,11 @@ import {
   ListPartitionReassignments,
 } from "../../protocol/operator-apis.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/schema.ts";
-import { type Catalogue, type Cluster, currentCluster, pauseOf } from "../cluster.ts";
+import { type Catalogue, type Cluster, currentTopics, NO_TOPICS } from "../cluster.ts";
 import { OK, type Result, refused } from "../errors.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { replicasOf } from "../metadata.ts";
-import { asIs, forCluster } from "../rights.ts";
+import { asIs, forCluster, maySee } from "../rights.ts";
 import { serveWithTopics } from "./results.ts";
 
 const UNKNOWN = refused(ERROR.unknownTopicOrPartition, "no such partition exists");
@@ -87,21 +87,24 @@ async function describeLogDirs(
   call: Call,
 ): Promise<Reply<typeof DescribeLogDirs>> {
   const { service, caller } = call;
-  const cluster = await currentCluster(call);
-  if (cluster instanceof Disconnect) return cluster;
-  const all = { name: "", consistency: "local", withSizes: true } as const;
-  const listed = await service.topics.list(caller, all, pauseOf(call));
+  const { slices } = service;
+  const asked = request.topics && new Map<string, Set<number>>();
+  await slices.each(request.topics ?? [], ({ topic, partitions }) =>
+    asked?.set(topic, new Set(partitions)),
+  );
+  const known = await currentTopics(call, asked?.keys() ?? null);
+  if (known instanceof Disconnect) return known;
+  const visible = await slices.filter(known.topics.values(), ({ name }) => maySee(call, name));
+  const sized = visible.length === 0 ? [] : await service.topics.withSizes(caller, visible);
   // Clients retry after no error code of this API.
-  if (listed.kind === "fault") return new Disconnect("this member cannot list its topics");
-  const asked =
-    request.topics &&
-    new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]));
-  const topics = listed.topics.flatMap(({ name, partitions: own }) => {
-    const partitions = own
+  if ("code" in sized) return NO_TOPICS;
+  const described = await slices.map(sized, ({ name, partitions }) => ({
+    name,
+    partitions: partitions
       .map(({ sizeBytes }, partitionIndex) => ({ partitionIndex, partitionSize: sizeBytes }))
-      .filter(({ partitionIndex }) => asked === null || asked.get(name)?.has(partitionIndex));
-    return partitions.length > 0 ? { name, partitions } : [];
-  });
+      .filter(({ partitionIndex }) => asked === null || asked.get(name)?.has(partitionIndex)),
+  }));
+  const topics = described.filter(({ partitions }) => partitions.length > 0);
   const { totalBytes = 0, freeBytes } = service.status()?.disk ?? {};
   const space = totalBytes > 0 && { totalBytes, usableBytes: freeBytes };
   return { results: [{ logDir: call.dataDir, topics, ...space }] };

@@ -6,6 +6,7 @@ import {
   type TopicInfo,
   validateTopicName,
 } from "../../../../core/entries/topics.ts";
+import { inChunks } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Api, RequestOf } from "../../protocol/schema.ts";
 import { isReserved } from "../built-in-topics.ts";
@@ -29,11 +30,11 @@ const RESERVED = refused(
   "Kafka uses this name for state that Cairn keeps in no topic",
 );
 
-/** The handler also gets the current topics that the request names, or all for null. */
+/** The handler also gets the current topics that the request names, by name or id. */
 export function serveWithTopics<Of extends Api>(
   api: Of,
   right: NoInfer<RightOf<Of>>,
-  namesIn: (request: RequestOf<Of>) => readonly string[] | null,
+  namesIn: (request: RequestOf<Of>) => Iterable<string | number>,
   handle: (request: RequestOf<Of>, known: Catalogue, call: Call) => Reply<Of> | Promise<Reply<Of>>,
 ): Handler {
   return serve(api, right, async (request, call) => {
@@ -76,19 +77,20 @@ export async function changeTopic(
 
 /** One result for each name. An item whose name is repeated is refused. */
 export async function resultsOf<Item, Name extends object>(
-  items: readonly Item[],
+  { service: { slices } }: Call,
+  items: Iterable<Item>,
   nameOf: (item: Item) => Name,
   act: (item: Item) => Result | Promise<Result>,
 ): Promise<(Name & Result)[]> {
   const named = new Map<string, { item: Item; isRepeated: boolean }>();
-  for (const item of items) {
+  await slices.each(items, (item) => {
     const key = JSON.stringify(nameOf(item));
     named.set(key, { item, isRepeated: named.has(key) });
-  }
-  const unique = [...named.values()];
+  });
   const results: (Name & Result)[] = [];
-  for (let at = 0; at < unique.length; at += CHANGES_AT_ONCE) {
-    const begun = unique.slice(at, at + CHANGES_AT_ONCE).map(async ({ item, isRepeated }) => {
+  for (const chunk of inChunks([...named.values()], CHANGES_AT_ONCE)) {
+    if (results.length > 0) await slices.pause();
+    const begun = chunk.map(async ({ item, isRepeated }) => {
       return { ...nameOf(item), ...(isRepeated ? REPEATED : await act(item)) };
     });
     results.push(...(await Promise.all(begun)));

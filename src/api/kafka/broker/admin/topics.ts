@@ -9,9 +9,16 @@ import {
   PARTITIONS_MAX,
 } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
-import { type Item, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
+import { type Item, LazyList, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
 import { CreatePartitions, CreateTopics, DeleteTopics } from "../../protocol/topic-apis.ts";
-import { type Catalogue, type Cluster, currentTopics, topicIdOf, topicsById } from "../cluster.ts";
+import {
+  type Catalogue,
+  type Cluster,
+  currentTopics,
+  numberOfTopicId,
+  topicIdOf,
+  topicsById,
+} from "../cluster.ts";
 import { type Result, refused } from "../errors.ts";
 import { type Call, Disconnect, type Handler, type Reply } from "../handler.ts";
 import { denialOfTopic, forEach, forTopicsFound } from "../rights.ts";
@@ -73,10 +80,11 @@ function namesIn({ topics }: { readonly topics: readonly { readonly name: string
   return topics.map(({ name }) => name);
 }
 
-/** An id may be that of any topic. */
-function namesToDelete({ topics, topicNames }: RequestOf<typeof DeleteTopics>): string[] | null {
-  const names = topics.flatMap(({ name }) => name ?? []);
-  return names.length === topics.length ? [...names, ...topicNames] : null;
+function namesToDelete({
+  topics,
+  topicNames,
+}: RequestOf<typeof DeleteTopics>): (string | number)[] {
+  return [...topics.map(({ name, topicId }) => name ?? numberOfTopicId(topicId)), ...topicNames];
 }
 
 const byName = ({ name }: { readonly name: string }): { name: string } => ({ name });
@@ -90,7 +98,7 @@ async function createTopics(
   const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
   const clusterSettings = withStandards(call.service.settings.known);
   const standard = newSettingsIn(clusterSettings);
-  const results = await resultsOf(topics, byName, async (topic) => {
+  const results = await resultsOf(call, topics, byName, async (topic) => {
     const { name } = topic;
     if (topics.length > CREATIONS_MAX)
       return refused(ERROR.policyViolation, "too many topics in one request");
@@ -111,17 +119,18 @@ async function createTopics(
       validateOnly,
     );
     if (result.errorCode !== ERROR.none) return result;
+    const defaults = offloadOf(settings, clusterSettings) ? offloading : plain;
     return {
       ...result,
       numPartitions: partitions || clusterSettings["topic-partitions"],
       replicationFactor: cluster.replicas.length,
-      configs: topicConfigsOf(settings, offloadOf(settings, clusterSettings) ? offloading : plain),
+      configs: LazyList.for(() => topicConfigsOf(settings, defaults)),
     };
   });
   const created = results.filter(({ errorCode }) => errorCode === ERROR.none);
   const after = await currentTopics(call, namesIn({ topics: created }));
   return {
-    topics: results.map((result) => {
+    topics: await call.service.slices.map(results, (result) => {
       const topic = after instanceof Disconnect ? undefined : after.topics.get(result.name);
       return { ...result, topicId: topic && topicIdOf(cluster, topic) };
     }),
@@ -165,7 +174,7 @@ async function createPartitions(
   known: Catalogue,
   call: Call,
 ): Promise<Reply<typeof CreatePartitions>> {
-  const results = await resultsOf(topics, byName, async ({ name, count, assignments }) => {
+  const results = await resultsOf(call, topics, byName, async ({ name, count, assignments }) => {
     const topic = topicToChange(name, known);
     if ("errorCode" in topic) return topic;
     const before = topic.partitions.length;
@@ -192,8 +201,9 @@ async function deleteTopics(
   call: Call,
 ): Promise<Reply<typeof DeleteTopics>> {
   const asked = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))];
-  const byId = topicsById(known);
+  const byId = await topicsById(call, known);
   const responses = await resultsOf(
+    call,
     asked,
     (topic) => topic,
     async ({ name: given, topicId }) => {

@@ -43,12 +43,18 @@ export const USER_HANDLERS: readonly Handler[] = [
     AlterUserScramCredentials,
     ifEnabled(
       GRANT,
-      (request, denied) => ({ results: byUser(request).map(([user]) => ({ user, ...denied })) }),
+      async (request, denied, call) => ({
+        results: await call.service.slices.map(await byUser(request, call), ([user]) => ({
+          user,
+          ...denied,
+        })),
+      }),
       (call) => denialOfCluster(call, "alter") ?? DISABLED,
     ),
     async (request, call) => ({
       results: await resultsOf(
-        byUser(request),
+        call,
+        await byUser(request, call),
         ([user]) => ({ user }),
         ([, own]) => alter(own, call),
       ),
@@ -56,15 +62,16 @@ export const USER_HANDLERS: readonly Handler[] = [
   ),
 ];
 
-function describe(
+async function describe(
   { users: asked }: RequestOf<typeof DescribeUserScramCredentials>,
   call: Call,
-): ResponseOf<typeof DescribeUserScramCredentials> {
+): Promise<ResponseOf<typeof DescribeUserScramCredentials>> {
+  const { slices } = call.service;
   const [file, log] = [call.users?.(), call.service.rights.lease.views?.committed];
   const names = asked?.length
     ? asked.map(({ name }) => name)
     : [...(file?.keys() ?? []), ...(log?.all().credentials ?? []).map(({ user }) => user)];
-  const results = [...new Set(names)].map((user) => {
+  const results = await slices.map(await slices.unique(names), (user) => {
     const ofFile = file?.get(user);
     const credentialInfos = MECHANISMS.flatMap((name, at) => {
       const found = ofFile
@@ -77,11 +84,15 @@ function describe(
   return { ...OK, results };
 }
 
-function byUser({ deletions, upsertions }: Alterations): [string, Alteration[]][] {
+async function byUser(
+  { deletions, upsertions }: Alterations,
+  call: Call,
+): Promise<Map<string, Alteration[]>> {
   const users = new Map<string, Alteration[]>();
-  for (const each of [...deletions, ...upsertions])
-    if (users.get(each.name)?.push(each) === undefined) users.set(each.name, [each]);
-  return [...users];
+  await call.service.slices.each([...deletions, ...upsertions], (each) =>
+    users.getOrInsert(each.name, []).push(each),
+  );
+  return users;
 }
 
 /** Changes all of one user's credentials, or none. */

@@ -24,7 +24,6 @@ import {
   codeOf,
   type GroupPage,
   groupIdOf,
-  inTurn,
   listAtLeader,
   ofDescribed,
   readGroups,
@@ -78,7 +77,9 @@ async function describe(
   call: Call,
 ): Promise<Reply<typeof DescribeGroups>> {
   const elsewhere = await refusalHere(call);
-  const groups = await inTurn(new Set(request.groups), async (groupId): Promise<Described> => {
+  const { slices } = call.service;
+  const named = await slices.unique(request.groups);
+  const groups = await slices.mapInOrder(named, async (groupId): Promise<Described> => {
     const page = elsewhere || (await readGroups(call, storedNameOf(groupId)));
     if (typeof page === "number") return { groupId, errorCode: page };
     if (page.groups.length === 0 && !page.live?.has(groupId) && call.version >= NOT_FOUND_SINCE)
@@ -149,7 +150,10 @@ async function list(
   { statesFilter, typesFilter }: RequestOf<typeof ListGroups>,
   call: Call,
 ): Promise<ResponseOf<typeof ListGroups> | number> {
-  const [hasState, hasType] = [filterOf(statesFilter), filterOf(typesFilter)];
+  const [hasState, hasType] = [
+    await matchAny(statesFilter, call),
+    await matchAny(typesFilter, call),
+  ];
   const groups: Item<ResponseOf<typeof ListGroups>["groups"]>[] = [];
   for (let from: string | undefined = ""; from !== undefined;) {
     const page: GroupPage | number = await readGroups(call, { from });
@@ -160,6 +164,7 @@ async function list(
         groups.push({ groupId: groupIdOf(name), protocolType: type, ...standing });
     }
     from = page.next;
+    if (from !== undefined) await call.service.slices.pause();
   }
   return { groups };
 }
@@ -174,8 +179,10 @@ export function standingOf(live: GroupDescription | undefined): {
   return { groupType: "consumer", groupState: live.state === "stable" ? "Stable" : "Reconciling" };
 }
 
-function filterOf(names: readonly string[]): (name: string) => boolean {
-  const wanted = new Set(names.map((name) => name.trim().toLowerCase()));
+async function matchAny(names: readonly string[], call: Call): Promise<(name: string) => boolean> {
+  const wanted = await call.service.slices.unique(
+    names.values().map((name) => name.trim().toLowerCase()),
+  );
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase());
 }
 
@@ -183,7 +190,8 @@ async function deleteGroups(
   { groupsNames }: RequestOf<typeof DeleteGroups>,
   call: Call,
 ): Promise<Reply<typeof DeleteGroups>> {
-  const results = await inTurn(new Set(groupsNames), async (groupId) => {
+  const { slices } = call.service;
+  const results = await slices.mapInOrder(await slices.unique(groupsNames), async (groupId) => {
     const result = await call.service.groups.delete(call.caller, storedNameOf(groupId));
     return { groupId, errorCode: result.kind === "fault" ? codeOf(result.fault) : ERROR.none };
   });

@@ -33,7 +33,7 @@ import {
   ofGroup,
 } from "../rights.ts";
 import { denialOfNamed, groupOperations, refusalOfNamed, standingOf } from "./administration.ts";
-import { inTurn, readGroups, refusalHere } from "./coordinator.ts";
+import { readGroups, refusalHere } from "./coordinator.ts";
 import { drawMemberId, printable } from "./membership.ts";
 import { PATTERN_COST_MAX, Patterns } from "./patterns.ts";
 
@@ -164,13 +164,16 @@ async function ownedIn(
   if (!topicPartitions?.length) return topicPartitions && [];
   const known = await currentTopics(
     call,
-    topicPartitions.map(({ topicId }) => numberOfTopicId(topicId)),
+    topicPartitions.values().map(({ topicId }) => numberOfTopicId(topicId)),
   );
   if (known instanceof Disconnect) return known;
-  const byId = topicsById(known);
-  return topicPartitions.flatMap(({ topicId, partitions }) =>
-    partitions.flatMap((ordinal) => byId.get(topicId)?.partitions[ordinal]?.id ?? []),
-  );
+  const byId = await topicsById(call, known);
+  const owned: PartitionId[] = [];
+  await call.service.slices.each(topicPartitions, ({ topicId, partitions }) => {
+    const all = byId.get(topicId)?.partitions ?? [];
+    for (const ordinal of partitions) if (all[ordinal] !== undefined) owned.push(all[ordinal].id);
+  });
+  return owned;
 }
 
 function match(call: Call, pattern: string | null): Promise<string[] | null> | null {
@@ -230,7 +233,9 @@ async function describe(
   call: Call,
 ): Promise<ResponseOf<typeof ConsumerGroupDescribe>> {
   const elsewhere = await refusalHere(call);
-  const groups = await inTurn(new Set(request.groupIds), async (groupId): Promise<Described> => {
+  const { slices } = call.service;
+  const named = await slices.unique(request.groupIds);
+  const groups = await slices.mapInOrder(named, async (groupId): Promise<Described> => {
     const page = elsewhere || (await readGroups(call, groupId));
     if (typeof page === "number") return { groupId, errorCode: page };
     const live = page.live?.get(groupId);

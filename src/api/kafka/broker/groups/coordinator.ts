@@ -74,12 +74,17 @@ export async function refusalHere({ service, caller }: Call): Promise<number> {
   return codeOf(await service.groups.confirmLeader(caller));
 }
 
-/** One group, or a page of all; else an error code. It checks no rights, and asks no majority. */
+/**
+ * One group, or a page of all; else an error code. It checks no rights, and asks no majority. The
+ * groups have only their offsets in the topics `offsetsIn`, or all for null.
+ */
 export async function readGroups(
   { service, caller }: Call,
   which: string | { readonly from: string },
+  offsetsIn: readonly string[] | null = [],
 ): Promise<GroupPage | number> {
-  const wanted = typeof which === "string" ? { names: [which] } : { names: null, ...which };
+  const groups = typeof which === "string" ? { names: [which] } : { names: null, ...which };
+  const wanted = offsetsIn === null ? groups : { ...groups, offsetsIn };
   const answer = await service.node.ask(caller, { kind: "read-groups", isLive: true, ...wanted });
   return answer.kind === "groups" ? answer : codeOf(faultOf(answer));
 }
@@ -95,16 +100,6 @@ export async function readTransactions(
 ): Promise<readonly TransactionInfo[] | number> {
   const answer = await service.node.ask(caller, { kind: "read-transactions", ...which });
   return answer.kind === "transactions" ? answer.transactions : codeOf(faultOf(answer));
-}
-
-/** One at a time, so that a long list in a request cannot fill the node's queue. */
-export async function inTurn<Item, Result>(
-  items: Iterable<Item>,
-  work: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (const item of items) results.push(await work(item));
-  return results;
 }
 
 const [GROUP, TRANSACTION] = [0, 1];
@@ -140,6 +135,10 @@ export const FIND_COORDINATOR: Handler = serve(
     const cluster = await currentCluster(call);
     if (cluster instanceof Disconnect) return cluster;
     const found = cluster.leader === null ? NO_COORDINATOR : { ...cluster.leader, ...OK };
-    return { ...found, coordinators: coordinatorKeys.map((key) => ({ key, ...found })) };
+    const coordinators = await call.service.slices.map(coordinatorKeys, (key) => ({
+      key,
+      ...found,
+    }));
+    return { ...found, coordinators };
   },
 );

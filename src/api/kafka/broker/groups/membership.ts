@@ -13,7 +13,7 @@ import { Heartbeat, JoinGroup, LeaveGroup, SyncGroup } from "../../protocol/grou
 import type { RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import { type Call, type Handler, serve } from "../handler.ts";
 import { asIs, forRequest, ofGroup } from "../rights.ts";
-import { codeOf, inTurn, isRetried, refusalHere } from "./coordinator.ts";
+import { codeOf, isRetried, refusalHere } from "./coordinator.ts";
 
 /** Clients offer two or three. */
 const PROTOCOLS_MAX = 32;
@@ -131,8 +131,9 @@ async function sync(
   const { generationId: generation, protocolType, protocolName } = request;
   if (call.version >= 5 && (protocolType === null || protocolName === null))
     return { errorCode: ERROR.inconsistentGroupProtocol };
-  const assignments = new Map(
-    request.assignments.map(({ memberId, assignment }) => [memberId, freeze(assignment)]),
+  const assignments = new Map<string, ReturnType<typeof freeze>>();
+  await call.service.slices.each(request.assignments, ({ memberId, assignment }) =>
+    assignments.set(memberId, freeze(assignment)),
   );
   const terms = { generation, protocolType, protocolName, assignments };
   const answer = await ask<"synced">(call, {
@@ -163,16 +164,16 @@ async function leave(
   const errorCode = await refusalHere(call);
   if (errorCode !== ERROR.none) return { errorCode };
   const named = call.version >= 3 ? request.members : [{ memberId, groupInstanceId: null }];
-  const members = await inTurn<(typeof named)[number], { errorCode: number }>(
-    named,
-    async (member) => {
-      const answer = await ask<"left">(call, {
-        kind: "leave",
-        ...senderOf({ groupId, ...member }),
-      });
-      return { ...member, errorCode: typeof answer === "number" ? answer : ERROR.none };
-    },
-  );
+  const members = await call.service.slices.mapInOrder<
+    (typeof named)[number],
+    { errorCode: number }
+  >(named, async (member) => {
+    const answer = await ask<"left">(call, {
+      kind: "leave",
+      ...senderOf({ groupId, ...member }),
+    });
+    return { ...member, errorCode: typeof answer === "number" ? answer : ERROR.none };
+  });
   const retried = members.find((member) => isRetried(member.errorCode));
   if (retried !== undefined) return { errorCode: retried.errorCode };
   return call.version >= 3 ? { members } : { errorCode: members[0]?.errorCode };

@@ -5,7 +5,6 @@ import { compileExpression } from "../../../../core/base/expression.ts";
 import { after, type Instant, millis, NEVER } from "../../../../core/base/ids.ts";
 import { MEMBER_TOPICS_MAX } from "../../../../core/entries/groups.ts";
 import { topicNeed } from "../../../service/access.ts";
-import { pauseOf } from "../cluster.ts";
 import type { Call } from "../handler.ts";
 import { allows } from "../rights.ts";
 
@@ -29,7 +28,6 @@ interface Search {
 export class Patterns {
   /** By subject and pattern; the least recently used comes first. */
   readonly #searches = new Map<string, Search>();
-  #lastTurn: Promise<void> = Promise.resolve();
 
   /**
    * The topics that match and that the client may consume, sorted; the search stops once there are too
@@ -69,8 +67,7 @@ export class Patterns {
     // A search does not keep it, because its cache of states can take megabytes.
     let expression: ReturnType<typeof compileExpression> = null;
     while (untested.length > 0 && call.clock.now() <= until) {
-      this.#lastTurn = this.#lastTurn.then(pauseOf(call));
-      await this.#lastTurn;
+      await call.service.slices.pause();
       expression ??= compileExpression(pattern, PATTERN_COST_MAX);
       const end = after(call.clock.now(), SLICE);
       while (untested.length > 0 && call.clock.now() < end) {

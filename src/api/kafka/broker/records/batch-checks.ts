@@ -71,9 +71,10 @@ export function checkBatches(job: CheckJob, packing: Packing): Verdict[] {
 }
 
 interface Waiting {
-  /** Null while a thread has the batches. */
+  /** Null while a thread has the batches, and while the handler works in slices. */
   checked: CheckedBatches | null;
-  readonly begin: (checked: CheckedBatches) => void;
+  /** Settles when the handler has its reply. */
+  readonly begin: (checked: CheckedBatches) => Promise<unknown>;
 }
 
 const NONE: CheckedBatches = new Map();
@@ -108,7 +109,12 @@ export class BatchChecks {
     const checked = this.#maybeCheckAtOnce(job, threads);
     if (checked !== null && this.#waiting.length === 0) return handle(checked);
     return new Promise((resolve) => {
-      const waiting: Waiting = { checked, begin: (checked) => resolve(handle(checked)) };
+      const begin = (checked: CheckedBatches): Promise<Reply> => {
+        const reply = handle(checked);
+        resolve(reply);
+        return reply;
+      };
+      const waiting: Waiting = { checked, begin };
       this.#waiting.push(waiting);
       if (checked !== null) return;
       threads.check(job, (verdicts) => {
@@ -136,10 +142,22 @@ export class BatchChecks {
         this.#context.after(CROWDED_WAIT_MS, this.#release);
         return;
       }
-      next.begin(next.checked);
+      const { slices } = this.#context.service;
+      const { waiting } = slices;
+      const reply = next.begin(next.checked);
+      if (slices.waiting > waiting) {
+        next.checked = null;
+        reply.then(this.#releaseNext, this.#releaseNext);
+        return;
+      }
       this.#waiting.shift();
     }
     this.#hasRoom();
+  };
+
+  readonly #releaseNext = (): void => {
+    this.#waiting.shift();
+    this.#release();
   };
 }
 

@@ -5,6 +5,7 @@
 // A session belongs to its connection, which has at most one. So no other client can name it.
 
 import { TOPIC_NAME_MAX } from "../../../../core/entries/topics.ts";
+import type { Steps } from "../../../../core/state/steps.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Fetch } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
@@ -51,7 +52,7 @@ export class FetchSession {
   }
 
   /** The request with all partitions of the session, or an error code. */
-  expand(request: Request, version: number, random: () => number): Request | number {
+  *expand(request: Request, version: number, random: () => number): Steps<Request | number> {
     const { sessionId, sessionEpoch } = request;
     const isById = version >= BY_ID_SINCE;
     if (sessionEpoch <= 0) {
@@ -60,31 +61,35 @@ export class FetchSession {
       this.#isById = isById;
       this.#id = 1 + (random() % EPOCH_MAX);
       this.#epoch = 1;
-      if (!this.#update(request) || this.#partitions.size === 0) this.close();
+      if (!(yield* this.#update(request)) || this.#partitions.size === 0) this.close();
       return request;
     }
     if (this.#id === 0 || sessionId !== this.#id) return ERROR.fetchSessionIdNotFound;
     if (sessionEpoch !== this.#epoch) return ERROR.invalidFetchSessionEpoch;
-    if (isById !== this.#isById || !this.#update(request)) {
+    if (isById !== this.#isById || !(yield* this.#update(request))) {
       this.close();
       return ERROR.fetchSessionIdNotFound;
     }
     this.#epoch = (this.#epoch % EPOCH_MAX) + 1;
     if (this.#partitions.size === 0) this.close();
-    return { ...request, topics: this.#all() };
+    return { ...request, topics: yield* this.#all() };
   }
 
   /** The response to the request that was expanded last, without what the consumer knows already. */
-  shorten(response: Response): Response {
+  *shorten(response: Response): Steps<Response> {
     if (this.#id === 0) return response;
     const responses: Item<Response["responses"]>[] = [];
     for (const answered of response.responses ?? []) {
       const known = this.#topics.get(this.#keyOf(answered))?.partitions;
-      const partitions = answered.partitions?.filter((each) => {
+      const partitions: AnsweredPartition[] = [];
+      for (const each of answered.partitions ?? []) {
         const partition = known?.get(each.partitionIndex ?? 0);
-        return partition === undefined || this.#isNews(partition, each);
-      });
-      if (partitions?.length) responses.push({ ...answered, partitions });
+        if (partition === undefined || this.#isNews(partition, each)) partitions.push(each);
+        yield 1;
+        // The connection may close during a pause.
+        if (this.#id === 0) return response;
+      }
+      if (partitions.length > 0) responses.push({ ...answered, partitions });
     }
     return { sessionId: this.#id, responses };
   }
@@ -101,13 +106,17 @@ export class FetchSession {
   }
 
   /** False if the session cannot hold the request's partitions. */
-  #update({ topics, forgottenTopicsData }: Request): boolean {
+  *#update({ topics, forgottenTopicsData }: Request): Steps<boolean> {
     for (const { partitions, ...names } of topics) {
       if (names.topic.length > TOPIC_NAME_MAX) return false;
       const key = this.#keyOf(names);
       const topic = this.#topics.get(key) ?? { ...names, partitions: new Map() };
-      for (const asked of partitions) if (!this.#set(topic, asked)) return false;
+      for (const asked of partitions) {
+        if (!this.#set(topic, asked)) return false;
+        yield 1;
+      }
       if (topic.partitions.size > 0) this.#topics.set(key, topic);
+      yield 1;
     }
     for (const forgotten of forgottenTopicsData) {
       const key = this.#keyOf(forgotten);
@@ -116,13 +125,17 @@ export class FetchSession {
         const partition = known?.get(index);
         if (partition !== undefined && this.#partitions.delete(partition)) this.#room.partitions++;
         known?.delete(index);
+        yield 1;
       }
       if (known?.size === 0) this.#topics.delete(key);
+      yield 1;
     }
     return true;
   }
 
   #set(topic: Topic, asked: AskedPartition): boolean {
+    // The connection may have closed during a pause, and nothing would return the room.
+    if (this.#id === 0) return false;
     const known = topic.partitions.get(asked.partition);
     if (known !== undefined) {
       known.asked = asked;
@@ -137,7 +150,7 @@ export class FetchSession {
   }
 
   /** A topic comes several times if partitions of others lie between its own. */
-  #all(): Request["topics"] {
+  *#all(): Steps<Request["topics"]> {
     const topics: Item<Request["topics"]>[] = [];
     let last: Topic | null = null;
     let partitions: AskedPartition[] = [];
@@ -148,6 +161,7 @@ export class FetchSession {
       }
       last = topic;
       partitions.push(asked);
+      yield 1;
     }
     return topics;
   }

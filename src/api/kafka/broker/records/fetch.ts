@@ -25,10 +25,12 @@ import type {
   FetchPart,
   PartitionEntries,
 } from "../../../../core/ports/client-requests.ts";
+import type { Steps } from "../../../../core/state/steps.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { Caller } from "../../../service/caller.ts";
 import { NO_MEMORY, sizeOf } from "../../../service/memory/charged-reads.ts";
 import { faultOf } from "../../../service/node-requests.ts";
+import type { Slices } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
@@ -82,17 +84,23 @@ const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 const SHORT_BATCH_BYTES = 2048;
 /** So many batches are worth reading ahead, however few bytes they have. */
 const MANY_BATCHES = 256;
+/** The node gets at most this many partitions of a request, because it takes them in one step. */
+const PARTS_MAX = 10_000;
+/** A request for more waits this long at most, so the next one soon finds the records of the others. */
+const PARTIAL_WAIT_MS_MAX = 500;
 
 async function fetchRecords(
   request: RequestOf<typeof Fetch>,
   call: Call,
 ): Promise<Reply<typeof Fetch>> {
-  const topics = request.topics.map(({ topic: name, topicId, partitions }) => ({
-    name,
-    topicId,
-    readings: partitions.map(
-      ({ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes }): Reading => ({
-        topic: { name, partition },
+  const { slices } = call.service;
+  const all: Reading[] = [];
+  const topics = await slices.mapNested(
+    request.topics,
+    ({ partitions }) => partitions,
+    ({ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes }, { topic, topicId }) => {
+      const reading: Reading = {
+        topic: { name: topic, partition },
         topicId: call.version < BY_ID_SINCE ? null : topicId,
         leaderEpoch: currentLeaderEpoch,
         fetchOffset,
@@ -104,27 +112,28 @@ async function fetchRecords(
         bytesLeft: partitionMaxBytes,
         records: [],
         isolation: request.isolationLevel === READ_COMMITTED ? "stable" : "uncommitted",
-      }),
-    ),
-  }));
+      };
+      all.push(reading);
+      return reading;
+    },
+    (readings, { topic, topicId }) => ({ topic, topicId, readings }),
+  );
   const route = request.rackId ? await rackRoute(call, request.rackId) : leaderRoute(call);
-  // PERF: flatMap is many times slower.
-  const all: Reading[] = [];
-  for (const { readings } of topics) for (const reading of readings) all.push(reading);
   await new LongPoll(request, call, route, all).run();
-  return {
-    responses: topics.map(({ name, topicId, readings }) => ({
-      topic: name,
-      topicId,
-      partitions: readings.map(responseOf),
-    })),
-  };
+  const responses = await slices.mapNested(
+    topics,
+    ({ readings }) => readings,
+    responseOf,
+    (partitions, { topic, topicId }) => ({ topic, topicId, partitions }),
+  );
+  return { responses };
 }
 
 class LongPoll {
   readonly #request: RequestOf<typeof Fetch>;
   readonly #call: Call;
   readonly #route: Route;
+  readonly #slices: Slices;
   readonly #readings: readonly Reading[];
   readonly #bytesMax: number;
   #bytes = 0;
@@ -145,6 +154,7 @@ class LongPoll {
     this.#request = request;
     this.#call = call;
     this.#route = route;
+    this.#slices = call.service.slices;
     this.#readings = readings;
     call.caller.responses = call.responses;
     const { readBytesMax } = call.service.options;
@@ -155,11 +165,11 @@ class LongPoll {
     const { reads } = this.#call;
     const ahead = reads.begin();
     const early = ahead === null ? [] : await ahead;
-    this.#locate();
+    await this.#slices.run(this.#locate());
     const unconfirmed = this.#readings.filter(hasFinalError);
     if (unconfirmed.length > 0) await this.#confirm(unconfirmed);
-    const confirmed = new Set(unconfirmed.filter(hasFinalError));
-    this.#redirect();
+    const confirmed = await this.#slices.unique(unconfirmed.filter(hasFinalError));
+    await this.#redirect();
     if (early.length > 0) await this.#takeEarly(early);
     // A second read follows only if compaction had left nothing in what the first one found.
     while (this.#bytes === 0) {
@@ -235,17 +245,18 @@ class LongPoll {
   async #confirm(readings: readonly Reading[]): Promise<void> {
     const isSure = await this.#route.catchUp();
     for (const reading of readings) reading.found = isSure ? ERROR.none : ERROR.notLeaderOrFollower;
-    this.#locate();
+    await this.#slices.run(this.#locate());
   }
 
   /** The consumer hears at once of partitions that it should read elsewhere. */
-  #redirect(): void {
-    if (this.#route.beforeRead === undefined) return;
-    for (const reading of this.#readings) {
-      if (typeof reading.found === "number") continue;
-      reading.redirect = this.#route.beforeRead(reading.found.id);
+  async #redirect(): Promise<void> {
+    const { beforeRead } = this.#route;
+    if (beforeRead === undefined) return;
+    await this.#slices.each(this.#readings, (reading) => {
+      if (typeof reading.found === "number") return;
+      reading.redirect = beforeRead(reading.found.id);
       if (reading.redirect !== null) this.#fail(reading, ERROR.notLeaderOrFollower);
-    }
+    });
   }
 
   get #wantsMore(): boolean {
@@ -255,38 +266,38 @@ class LongPoll {
   }
 
   /** Checks the leader and the offset for each partition that has not failed. */
-  #locate(): void {
+  *#locate(): Steps<void> {
     const find = this.#route.finder();
-    let existingId: string | null = null;
     for (const reading of this.#readings) {
       if (typeof reading.found === "number" && reading.found !== ERROR.none) continue;
       const { topic, topicId, leaderEpoch } = reading;
       const found = find(topic, leaderEpoch);
       if (typeof found === "number") this.#fail(reading, found);
-      else if (topicId !== null && topicId !== existingId && nameOf(this.#call, topicId) === "")
+      else if (topicId !== null && nameOf(this.#call, topicId) === "")
         this.#fail(reading, ERROR.unknownTopicId);
       else if (!isInRange(reading.next, found)) this.#fail(reading, ERROR.offsetOutOfRange);
-      else {
-        reading.found = found;
-        existingId = topicId;
-      }
+      else reading.found = found;
+      yield 1;
     }
   }
 
   async #wait(): Promise<void> {
     const { service, caller, reads, responses } = this.#call;
-    const waiter = new Caller(caller.subject, caller.origin);
-    const stop = this.#call.after(
-      Math.min(this.#request.maxWaitMs, service.options.maxWaitMsMax, this.#route.waitMsMax),
-      () => waiter.leave(),
+    const usable = this.#readings.filter(({ found }) => typeof found !== "number");
+    const isPartial = usable.length > PARTS_MAX;
+    const waitMs = Math.min(
+      this.#request.maxWaitMs,
+      service.options.maxWaitMsMax,
+      this.#route.waitMsMax,
+      isPartial ? PARTIAL_WAIT_MS_MAX : Infinity,
     );
+    const waiter = new Caller(caller.subject, caller.origin);
+    const stop = this.#call.after(waitMs, () => waiter.leave());
     waiter.responses = responses;
     responses.hurry = () => waiter.leave();
     caller.whenDisconnected(responses.hurry);
     // Clients rotate their partitions, and the node knows them again only in the same order.
-    let readings = this.#readings
-      .filter(({ found }) => typeof found !== "number")
-      .sort((a, b) => idOf(a) - idOf(b));
+    let readings = (isPartial ? unreadFirst(usable) : usable).sort((a, b) => idOf(a) - idOf(b));
     do {
       if (this.#hasUnreadable) readings = readings.filter(({ found }) => typeof found !== "number");
       if (readings.length === 0) {
@@ -299,11 +310,15 @@ class LongPoll {
     } while (this.#wantsMore && !waiter.isGone && !caller.isGone);
     responses.hurry = null;
     stop();
-    this.#locate();
+    await this.#slices.run(this.#locate());
   }
 
-  async #read(readings: readonly Reading[]): Promise<void> {
+  async #read(unread: readonly Reading[]): Promise<void> {
     const { service, caller } = this.#call;
+    const readings =
+      unread.length > PARTS_MAX
+        ? unread.filter((each) => !isOffloaded(each)).slice(0, PARTS_MAX)
+        : unread;
     const parts = readings.map((reading) => partOf(reading, reading.bytesLeft, false));
     const bytesMax = this.#bytesMax - this.#bytes;
     const answer = await service.node.ask(caller, { kind: "fetch-partitions", parts, bytesMax });
@@ -445,6 +460,12 @@ function hasFinalError({ found }: Reading): boolean {
   return found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition;
 }
 
+/** Chooses the partitions for a wait that cannot have all. */
+function unreadFirst(readings: readonly Reading[]): Reading[] {
+  const others = readings.filter((each) => !hasUnread(each));
+  return readings.filter(hasUnread).concat(others).slice(0, PARTS_MAX);
+}
+
 function idOf({ found }: Reading): PartitionId {
   return (found as FoundPartition).id;
 }
@@ -530,10 +551,11 @@ function responseOf(reading: Reading) {
 /** The session comes first, so that the rights of all partitions of a session are checked each time. */
 const inSession: RightOf<typeof Fetch> = async (request, call, handle) => {
   const { session } = call.reads;
-  const full = session.expand(request, call.version, call.random);
+  const { slices } = call.service;
+  const full = await slices.run(session.expand(request, call.version, call.random));
   if (typeof full === "number") return { errorCode: full };
   const reply = await handle(full, call);
-  return reply === null || reply instanceof Disconnect ? reply : session.shorten(reply);
+  return reply === null || reply instanceof Disconnect ? reply : slices.run(session.shorten(reply));
 };
 
 /** Access rules go by name, so the topics get their names before the rights are checked. */
@@ -544,7 +566,11 @@ const withNames: RightOf<typeof Fetch> = async (request, call, handle) => {
     request.topics.map(({ topicId }) => topicId),
   );
   if (names instanceof Disconnect) return names;
-  const topics = request.topics.map((each, at) => ({ ...each, topic: names[at] as string }));
+  const topics = request.topics.map(({ topicId, partitions }, at) => ({
+    topic: names[at] as string,
+    topicId,
+    partitions,
+  }));
   return handle({ ...request, topics }, call);
 };
 

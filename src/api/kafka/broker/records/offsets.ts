@@ -2,6 +2,7 @@
 // answers, so a majority confirms the leader first.
 
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
+import type { Steps } from "../../../../core/state/steps.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";
@@ -36,26 +37,35 @@ const SEARCHES_AT_ONCE = 16;
  * Answers each partition of each topic. Searches in offloaded records mostly wait for the store, so
  * they run side by side. The others take CPU, and run one after the other.
  */
-async function searchAll<Result>(
-  topics: readonly (readonly Search<Result>[])[],
-): Promise<Result[][]> {
-  const results = new Map<Search<Result>, Result>();
-  const work = async (searches: Iterable<Search<Result>>): Promise<void> => {
-    for (const search of searches) results.set(search, await search.run());
-  };
-  const all = topics.flat();
-  const remote = all.filter(({ isRemote }) => isRemote);
+async function searchAll<Topic extends { readonly partitions: readonly unknown[] }, Result>(
+  { service: { slices } }: Call,
+  topics: readonly Topic[],
+  isRemote: (asked: Topic["partitions"][number], topic: Topic) => boolean,
+  search: (asked: Topic["partitions"][number], topic: Topic) => Promise<Result>,
+): Promise<(Omit<Topic, "partitions"> & { partitions: Result[] })[]> {
+  type Search = { readonly topic: Topic; readonly nth: number; readonly results: Result[] };
+  const [local, remote]: [Search[], Search[]] = [[], []];
+  function* plan(): Steps<(Omit<Topic, "partitions"> & { partitions: Result[] })[]> {
+    const answered = [];
+    for (const topic of topics) {
+      const results = new Array<Result>(topic.partitions.length);
+      answered.push({ ...topic, partitions: results });
+      for (const [nth, asked] of topic.partitions.entries()) {
+        (isRemote(asked, topic) ? remote : local).push({ topic, nth, results });
+        yield 1;
+      }
+      yield 1;
+    }
+    return answered;
+  }
+  const answered = await slices.run(plan());
+  const work = (searches: Iterable<Search>): Promise<unknown> =>
+    slices.mapInOrder(searches, async ({ topic, nth, results }) => {
+      results[nth] = await search(topic.partitions[nth], topic);
+    });
   const shared = remote.values();
-  await Promise.all([
-    work(all.filter(({ isRemote }) => !isRemote)),
-    ...remote.slice(0, SEARCHES_AT_ONCE).map(() => work(shared)),
-  ]);
-  return topics.map((searches) => searches.map((search) => results.get(search) as Result));
-}
-
-interface Search<Result> {
-  readonly isRemote: boolean;
-  run(): Promise<Result>;
+  await Promise.all([work(local), ...remote.slice(0, SEARCHES_AT_ONCE).map(() => work(shared))]);
+  return answered;
 }
 
 function hasObjects(found: FoundPartition | number): boolean {
@@ -72,30 +82,34 @@ async function listOffsets(
 ): Promise<Reply<typeof ListOffsets>> {
   const find = await currentFinder(call);
   const term = call.service.status()?.term ?? NO_EPOCH;
-  const counts = new Map<string, number>();
-  for (const { name, partitions } of request.topics)
-    for (const { partitionIndex: index } of partitions)
-      counts.set(`${index}/${name}`, (counts.get(`${index}/${name}`) ?? 0) + 1);
+  const repeated = await call.service.slices.run(findRepeated(request));
   const isStable = request.isolationLevel === READ_COMMITTED;
-  const searches = request.topics.map(({ name, partitions }) =>
-    partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
+  const topics = await searchAll(
+    call,
+    request.topics,
+    ({ partitionIndex: partition }, { name }) => hasObjects(find({ name, partition }, NO_EPOCH)),
+    async ({ partitionIndex, currentLeaderEpoch, timestamp }, { name }) => {
       const place = { name, partition: partitionIndex };
-      const run = async () => {
-        const isUnique = counts.get(`${partitionIndex}/${name}`) === 1;
-        const found = isUnique ? find(place, currentLeaderEpoch) : ERROR.invalidRequest;
-        if (typeof found === "number") return { partitionIndex, errorCode: found };
-        return {
-          partitionIndex,
-          ...(await offsetAt(timestamp, place, found, term, call, isStable)),
-        };
-      };
-      return { isRemote: hasObjects(find(place, currentLeaderEpoch)), run };
-    }),
+      const isRepeated = repeated.has(`${partitionIndex}/${name}`);
+      const found = isRepeated ? ERROR.invalidRequest : find(place, currentLeaderEpoch);
+      if (typeof found === "number") return { partitionIndex, errorCode: found };
+      return { partitionIndex, ...(await offsetAt(timestamp, place, found, term, call, isStable)) };
+    },
   );
-  const results = await searchAll(searches);
-  return {
-    topics: request.topics.map(({ name }, nth) => ({ name, partitions: results[nth] ?? [] })),
-  };
+  return { topics };
+}
+
+/** The partitions that the request names twice, as "index/topic". */
+function* findRepeated({ topics }: RequestOf<typeof ListOffsets>): Steps<Set<string>> {
+  const [seen, repeated] = [new Set<string>(), new Set<string>()];
+  for (const { name, partitions } of topics) {
+    for (const { partitionIndex } of partitions) {
+      const key = `${partitionIndex}/${name}`;
+      (seen.has(key) ? repeated : seen).add(key);
+      yield 1;
+    }
+  }
+  return repeated;
 }
 
 async function offsetAt(
@@ -136,20 +150,16 @@ async function offsetForLeaderEpoch(
       ? { leaderEpoch, endOffset }
       : { errorCode: errorOf("read", endOffset) };
   };
-  const searches = request.topics.map(({ topic, partitions }) =>
-    partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
-      const place = { name: topic, partition };
-      const run = async () => ({
-        partition,
-        ...(await endOf(place, currentLeaderEpoch, leaderEpoch)),
-      });
-      return { isRemote: hasObjects(find(place, currentLeaderEpoch)), run };
+  const topics = await searchAll(
+    call,
+    request.topics,
+    ({ partition }, { topic: name }) => hasObjects(find({ name, partition }, NO_EPOCH)),
+    async ({ partition, currentLeaderEpoch, leaderEpoch }, { topic: name }) => ({
+      partition,
+      ...(await endOf({ name, partition }, currentLeaderEpoch, leaderEpoch)),
     }),
   );
-  const results = await searchAll(searches);
-  return {
-    topics: request.topics.map(({ topic }, nth) => ({ topic, partitions: results[nth] ?? [] })),
-  };
+  return { topics };
 }
 
 async function deleteRecords(
@@ -171,13 +181,14 @@ async function deleteRecords(
       ? refused(errorOf("write", result.fault))
       : { lowWatermark: result.startOffset };
   };
-  const topics = [];
-  for (const { name, partitions: asked } of request.topics) {
-    const partitions = [];
-    for (const { partitionIndex, offset } of asked)
-      partitions.push({ partitionIndex, ...(await trim(name, partitionIndex, offset)) });
-    topics.push({ name, partitions });
-  }
+  const { slices } = service;
+  const topics = await slices.mapInOrder(request.topics, async ({ name, partitions }) => ({
+    name,
+    partitions: await slices.mapInOrder(partitions, async ({ partitionIndex, offset }) => ({
+      partitionIndex,
+      ...(await trim(name, partitionIndex, offset)),
+    })),
+  }));
   return { topics };
 }
 

@@ -16,8 +16,9 @@ export function partitionFinder(
   { service }: Call,
   role: "leader" | "any" = "leader",
 ): PartitionFinder {
-  const status = service.node.raft();
   return (place, leaderEpoch) => {
+    // For each partition, because a long request pauses between them.
+    const status = service.node.raft();
     if (status === null || (role === "leader" && status.role !== role))
       return ERROR.notLeaderOrFollower;
     const found = service.node.partition(place);

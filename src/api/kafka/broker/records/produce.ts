@@ -84,15 +84,17 @@ async function produce(
   const isSingle = topicData.length === 1 && topicData[0]?.partitionData.length === 1;
   const appends = new BatchAppends(call, transactionalId, checked, isSingle);
   const refusal: Refusal | null = Math.abs(acks) > 1 ? [ERROR.invalidRequiredAcks, null] : null;
-  const responses = topicData.map(({ name, partitionData }) => {
-    const partitionResponses = partitionData.map(({ index, records }) => {
+  const responses = await call.service.slices.mapNested(
+    topicData,
+    ({ partitionData }) => partitionData,
+    ({ index, records }, { name }) => {
       const result = resultFor(index);
       const refused = refusal ?? appends.add(name, records ?? EMPTY_BYTES, result);
       if (refused !== null) [result.errorCode, result.errorMessage] = refused;
       return result;
-    });
-    return { name, partitionResponses };
-  });
+    },
+    (partitionResponses, { name }) => ({ name, partitionResponses }),
+  );
   await appends.answered();
   if (acks !== 0) return { responses };
   // Only a closed connection makes such a client look for the leader again.
@@ -338,7 +340,6 @@ export const PRODUCE_HANDLERS: readonly Handler[] = [
         ["topicData", "responses"],
         ({ name }, call) => denialOfTopic(call, name, "write"),
         refusalOfTopic,
-        { isPipelined: true },
       ),
     ),
     checkAndProduce,

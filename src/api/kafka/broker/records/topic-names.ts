@@ -23,15 +23,17 @@ export function nameOf({ service }: Call, topicId: string): string {
 
 /** In the order of the ids, with the empty name for an id that no topic has. */
 export async function namesOf(call: Call, ids: readonly string[]): Promise<string[] | Disconnect> {
-  const cached = ids.map((id) => nameOf(call, id));
+  const { slices } = call.service;
+  const cached = await slices.map(ids, (id) => nameOf(call, id));
   if (!cached.includes("")) return cached;
-  const current = await currentTopics(call, ids.map(numberOfTopicId));
+  const current = await currentTopics(call, ids.values().map(numberOfTopicId));
   if (current instanceof Disconnect) return current;
   const known = knownByService.get(call.service) ?? new Map<string, Known>();
   knownByService.set(call.service, known);
   // Only the entries of deleted topics can make it this large.
   if (known.size > 2 * ALL_PARTITIONS_MAX) known.clear();
-  for (const [id, { name, partitions }] of topicsById(current))
-    known.set(id, { name, firstPartition: partitions[0]?.id });
-  return ids.map((id) => nameOf(call, id));
+  await slices.each(await topicsById(call, current), ([id, { name, partitions }]) =>
+    known.set(id, { name, firstPartition: partitions[0]?.id }),
+  );
+  return slices.map(ids, (id) => nameOf(call, id));
 }

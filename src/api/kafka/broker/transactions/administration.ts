@@ -1,6 +1,8 @@
 // What Kafka's tools read about transactions, and how they abort one. A decision takes effect at
 // once, so no transaction is ever in one of Kafka's states between open and complete.
 
+import { type Steps, withoutPauses } from "../../../../core/state/steps.ts";
+import { mapInSteps } from "../../../service/slices.ts";
 import type { PartitionId } from "../../../../core/base/ids.ts";
 import { clusterNeed, transactionNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -13,7 +15,6 @@ import {
 } from "../../protocol/transaction-apis.ts";
 import {
   codeOf,
-  inTurn,
   isRetried,
   listAtLeader,
   readTransactions,
@@ -63,10 +64,10 @@ export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
   serve(
     WriteTxnMarkers,
     forCluster("alter", ({ markers }, { errorCode }) => ({
-      markers: markers.map((marker) => resultOfMarker(marker, () => errorCode)),
+      markers: markers.map((marker) => withoutPauses(resultOfMarker(marker, () => errorCode))),
     })),
     async ({ markers }, call) => ({
-      markers: await inTurn(markers, (marker) => abort(marker, call)),
+      markers: await call.service.slices.mapInOrder(markers, (marker) => abort(marker, call)),
     }),
   ),
 ];
@@ -94,10 +95,11 @@ async function listTransactions(
 ): Promise<ResponseOf<typeof ListTransactions> | number> {
   const all = await readTransactions(call, { ids: null });
   if (typeof all === "number") return all;
-  const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)];
+  const { slices } = call.service;
+  const [states, producerIds] = [await slices.unique(stateFilters), await slices.unique(producerIdFilters)];
   const begunBefore = durationFilter < 0 ? Infinity : call.clock.wall() - durationFilter;
   return {
-    unknownStateFilters: stateFilters.filter((state) => !KAFKA_STATES.includes(state)),
+    unknownStateFilters: await slices.filter(stateFilters, (state) => !KAFKA_STATES.includes(state)),
     transactionStates: all
       .filter(({ phase }) => states.size === 0 || states.has(STATES[phase]))
       .filter(({ producerId }) => producerIds.size === 0 || producerIds.has(producerId))
@@ -114,11 +116,12 @@ async function describeTransactions(
   request: RequestOf<typeof DescribeTransactions>,
   call: Call,
 ): Promise<Reply<typeof DescribeTransactions>> {
-  const ids = [...new Set(request.transactionalIds)];
+  const { slices } = call.service;
+  const ids = [...(await slices.unique(request.transactionalIds))];
   const read = (await refusalHere(call)) || (await readTransactions(call, { ids }));
   const byId = new Map(typeof read === "number" ? [] : read.map((each) => [each.id, each]));
   const absent = typeof read === "number" ? read : ERROR.transactionalIdNotFound;
-  const transactionStates = ids.map((transactionalId) => {
+  const transactionStates = await slices.map(ids, (transactionalId) => {
     const found = byId.get(transactionalId) ?? absent;
     if (typeof found === "number") return { transactionalId, errorCode: found };
     const topics = new Map<string, number[]>();
@@ -145,26 +148,32 @@ async function describeProducers(
   const find = (await isCurrentLeader(call))
     ? partitionFinder(call)
     : () => ERROR.notLeaderOrFollower;
-  const asked = request.topics.flatMap(({ name, partitionIndexes }) =>
-    partitionIndexes.map((partition) => find({ name, partition }, -1)),
-  );
-  const active = await producersOf(
-    new Set(asked.flatMap((found) => (typeof found === "number" ? [] : found.id))),
-    call,
-  );
-  let at = 0;
-  const topics = request.topics.map(({ name, partitionIndexes }) => ({
-    name,
-    partitions: partitionIndexes.map((partitionIndex) => {
-      const found = asked[at++] as (typeof asked)[number];
+  const { slices } = call.service;
+  const ids = new Set<PartitionId>();
+  const asked = await slices.mapNested(
+    request.topics,
+    ({ partitionIndexes }) => partitionIndexes,
+    (partitionIndex, { name }) => {
+      const found = find({ name, partition: partitionIndex }, -1);
       if (typeof found === "number") return { partitionIndex, errorCode: found };
-      if (active === null) return { partitionIndex, errorCode: ERROR.notLeaderOrFollower };
-      const activeProducers = active.get(found.id);
+      ids.add(found.id);
+      return { partitionIndex, id: found.id };
+    },
+    (partitions, { name }) => ({ name, partitions }),
+  );
+  const active = await producersOf(ids, call);
+  const topics = await slices.mapNested(
+    asked,
+    ({ partitions }) => partitions,
+    ({ partitionIndex, id, errorCode = ERROR.notLeaderOrFollower }) => {
+      if (id === undefined || active === null) return { partitionIndex, errorCode };
+      const activeProducers = active.get(id);
       // A request that repeats a partition must not multiply its producers.
-      active.delete(found.id);
+      active.delete(id);
       return { partitionIndex, activeProducers };
-    }),
-  }));
+    },
+    (partitions, { name }) => ({ name, partitions }),
+  );
   return { topics };
 }
 
@@ -184,7 +193,8 @@ async function producersOf(
     answer.transactions.map(({ producerId, partitions }) => [producerId, partitions]),
   );
   const active = new Map<PartitionId, object[]>();
-  for (const { id, partition, epoch, nextSequence, lastTimestamp } of answer.producers ?? []) {
+  await service.slices.each(answer.producers ?? [], (producer) => {
+    const { id, partition, epoch, nextSequence, lastTimestamp } = producer;
     addTo(active, partition, {
       producerId: id,
       producerEpoch: epoch,
@@ -193,7 +203,7 @@ async function producersOf(
       lastTimestamp,
       currentTxnStartOffset: open.get(id)?.find((each) => each.id === partition)?.firstOffset ?? -1,
     });
-  }
+  });
   return active;
 }
 
@@ -203,14 +213,17 @@ async function producersOf(
  */
 async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
   const { service, caller } = call;
+  const answer = (errorIn: (topic: string, partition: number) => number) =>
+    service.slices.run(resultOfMarker(marker, errorIn));
   // Only its producer knows whether a transaction is complete.
-  if (marker.transactionResult) return resultOfMarker(marker, () => ERROR.invalidRequest);
+  if (marker.transactionResult) return answer(() => ERROR.invalidRequest);
   const open =
     (await refusalHere(call)) || (await readTransactions(call, { ids: null, isOpen: true }));
-  if (typeof open === "number") return resultOfMarker(marker, () => ERROR.notLeaderOrFollower);
+  if (typeof open === "number") return answer(() => ERROR.notLeaderOrFollower);
   const found = open.find(({ producerId }) => producerId === marker.producerId);
-  const named = new Map(
-    marker.topics.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]),
+  const named = new Map<string, Set<number>>();
+  await service.slices.each(marker.topics, ({ name, partitionIndexes }) =>
+    named.set(name, new Set(partitionIndexes)),
   );
   let errorCode: number = ERROR.none;
   if (found?.partitions.some(({ topic, partition }) => named.get(topic)?.has(partition))) {
@@ -230,8 +243,7 @@ async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
     if ("code" in result)
       errorCode = isRetried(codeOf(result)) ? ERROR.notLeaderOrFollower : codeOf(result);
   }
-  return resultOfMarker(
-    marker,
+  return answer(
     (name, partition) =>
       errorCode ||
       ("code" in service.node.partition({ name, partition })
@@ -240,20 +252,20 @@ async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
   );
 }
 
-function resultOfMarker(
-  { producerId, topics }: Marker,
+function* resultOfMarker(
+  marker: Marker,
   errorIn: (topic: string, partition: number) => number,
-): MarkerResult {
-  return {
-    producerId,
-    topics: topics.map(({ name, partitionIndexes }) => ({
-      name,
-      partitions: partitionIndexes.map((partitionIndex) => ({
-        partitionIndex,
-        errorCode: errorIn(name, partitionIndex),
-      })),
-    })),
-  };
+): Steps<MarkerResult> {
+  const topics: Item<MarkerResult["topics"]>[] = [];
+  for (const { name, partitionIndexes } of marker.topics) {
+    const partitions = yield* mapInSteps(partitionIndexes, (partitionIndex) => ({
+      partitionIndex,
+      errorCode: errorIn(name, partitionIndex),
+    }));
+    topics.push({ name, partitions });
+    yield 1;
+  }
+  return { producerId: marker.producerId, topics };
 }
 
 function addTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Item): void {

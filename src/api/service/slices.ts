@@ -1,0 +1,193 @@
+// Runs the work of a request that names or returns many things in slices, so that the node keeps
+// sending heartbeats and serving others. Kafka, gRPC and REST all use it.
+//
+// Work begins at once. If it outlasts a slice, it joins a queue, of which one continues in each turn
+// of the event loop. So many long requests delay the node no more than one.
+//
+// The node's state changes between two slices. Look up what an item needs together with that item,
+// or take it from an answer of the node, which never changes.
+
+import { after, type Instant, millis } from "../../core/base/ids.ts";
+import type { Clock } from "../../core/ports/clock.ts";
+import type { Steps } from "../../core/state/steps.ts";
+
+/** A slice ends by time, because the cost of a check of rights depends on the operator's model. */
+const SLICE = millis(10);
+/** The clock is read after this many items, so short lists never read it. */
+const CLOCK_ITEMS = 8;
+
+/** Runs `task` after the events that are waiting. */
+export type NextTurn = (task: () => void) => void;
+
+/** A result that needed no pause is not a promise, so a pipelined request can go on in order. */
+export type Sliced<Result> = Result | Promise<Result>;
+
+export class Slices {
+  readonly #clock: Pick<Clock, "now">;
+  readonly #nextTurn: NextTurn;
+  readonly #itemsMax: number;
+  /** Has one function for each request that has paused. A turn is scheduled while it is not empty. */
+  readonly #waiting: (() => void)[] = [];
+
+  /** `itemsMax` also ends a slice. The simulator needs it, because its work takes no time. */
+  constructor(clock: Pick<Clock, "now">, nextTurn: NextTurn, itemsMax: number = Infinity) {
+    this.#clock = clock;
+    this.#nextTurn = nextTurn;
+    this.#itemsMax = itemsMax;
+  }
+
+  /** The number of requests that have paused. It grows during a call exactly if that pauses. */
+  get waiting(): number {
+    return this.#waiting.length;
+  }
+
+  /** Resolves in a later turn, after the requests that paused earlier have had theirs. */
+  pause(): Promise<void> {
+    return new Promise((resolve) => {
+      if (this.#waiting.push(resolve) === 1) this.#nextTurn(this.#resumeOne);
+    });
+  }
+
+  readonly #resumeOne = (): void => {
+    this.#waiting.shift()?.();
+    if (this.#waiting.length > 0) this.#nextTurn(this.#resumeOne);
+  };
+
+  /** Runs steps that yield after each item. */
+  run<Result>(steps: Steps<Result>): Sliced<Result> {
+    const step = this.#runSlice(steps);
+    return step.done ? step.value : this.#runRest(steps);
+  }
+
+  async #runRest<Result>(steps: Steps<Result>): Promise<Result> {
+    for (;;) {
+      await this.pause();
+      const step = this.#runSlice(steps);
+      if (step.done) return step.value;
+    }
+  }
+
+  #runSlice<Result>(steps: Steps<Result>): IteratorResult<number, Result> {
+    const slice = new Slice(this.#clock, this.#itemsMax);
+    for (;;) {
+      const step = steps.next();
+      if (step.done || slice.isOverAfterItem()) return step;
+    }
+  }
+
+  each<Item>(items: Iterable<Item>, work: (item: Item) => unknown): Sliced<void> {
+    return this.run(eachInSteps(items, work));
+  }
+
+  map<Item, Result>(items: Iterable<Item>, convert: (item: Item) => Result): Sliced<Result[]> {
+    return this.run(mapInSteps(items, convert));
+  }
+
+  /** Maps lists within a list, such as the partitions of topics. `join` gets those of one parent. */
+  mapNested<Parent, Item, Result, Joined>(
+    parents: Iterable<Parent>,
+    itemsIn: (parent: Parent) => Iterable<Item>,
+    convert: (item: Item, parent: Parent) => Result,
+    join: (results: Result[], parent: Parent) => Joined,
+  ): Sliced<Joined[]> {
+    return this.run(mapNestedInSteps(parents, itemsIn, convert, join));
+  }
+
+  async filter<Item>(items: Iterable<Item>, isKept: (item: Item) => boolean): Promise<Item[]> {
+    const kept: Item[] = [];
+    await this.each(items, (item) => isKept(item) && kept.push(item));
+    return kept;
+  }
+
+  async unique<Item>(items: Iterable<Item>): Promise<Set<Item>> {
+    const unique = new Set<Item>();
+    await this.each(items, (item) => unique.add(item));
+    return unique;
+  }
+
+  /** Awaits one item after the other, so that a long list cannot fill the node's queue either. */
+  async mapInOrder<Item, Result>(
+    items: Iterable<Item>,
+    convert: (item: Item) => Sliced<Result>,
+  ): Promise<Result[]> {
+    const results: Result[] = [];
+    let slice = new Slice(this.#clock, this.#itemsMax);
+    for (const item of items) {
+      results.push(await convert(item));
+      if (!slice.isOverAfterItem()) continue;
+      await this.pause();
+      slice = new Slice(this.#clock, this.#itemsMax);
+    }
+    return results;
+  }
+}
+
+class Slice {
+  readonly #clock: Pick<Clock, "now">;
+  readonly #itemsMax: number;
+  #items = 0;
+  #end: Instant | null = null;
+
+  constructor(clock: Pick<Clock, "now">, itemsMax: number) {
+    this.#clock = clock;
+    this.#itemsMax = itemsMax;
+  }
+
+  isOverAfterItem(): boolean {
+    if (++this.#items >= this.#itemsMax) return true;
+    if (this.#items % CLOCK_ITEMS !== 0) return false;
+    const now = this.#clock.now();
+    this.#end ??= after(now, SLICE);
+    return now >= this.#end;
+  }
+}
+
+/** Continues at once if there was no pause. `await` would let a later request overtake. */
+export function andThen<First, Second>(
+  first: Sliced<First>,
+  next: (first: First) => Sliced<Second>,
+): Sliced<Second> {
+  return first instanceof Promise ? first.then(next) : next(first);
+}
+
+export function* eachInSteps<Item>(
+  items: Iterable<Item>,
+  work: (item: Item) => unknown,
+): Steps<void> {
+  for (const item of items) {
+    work(item);
+    yield 1;
+  }
+}
+
+export function* mapInSteps<Item, Result>(
+  items: Iterable<Item>,
+  convert: (item: Item) => Result,
+): Steps<Result[]> {
+  const results: Result[] = [];
+  for (const item of items) {
+    results.push(convert(item));
+    yield 1;
+  }
+  return results;
+}
+
+function* mapNestedInSteps<Parent, Item, Result, Joined>(
+  parents: Iterable<Parent>,
+  itemsIn: (parent: Parent) => Iterable<Item>,
+  convert: (item: Item, parent: Parent) => Result,
+  join: (results: Result[], parent: Parent) => Joined,
+): Steps<Joined[]> {
+  const joined: Joined[] = [];
+  for (const parent of parents) {
+    const results = yield* mapInSteps(itemsIn(parent), (item) => convert(item, parent));
+    joined.push(join(results, parent));
+    yield 1;
+  }
+  return joined;
+}
+
+/** Divides a list for requests to the node, each of which is one step. */
+export function* inChunks<Item>(items: readonly Item[], size: number): Generator<Item[], void> {
+  for (let at = 0; at < items.length; at += size) yield items.slice(at, at + size);
+}
