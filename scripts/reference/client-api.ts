@@ -10,6 +10,7 @@ const MAIN = [
   "CairnClient",
   "Topic",
   "TypedTopic",
+  "Table",
   "ConsumerGroup",
   "Transaction",
   "CairnError",

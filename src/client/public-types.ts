@@ -55,6 +55,8 @@ export type { ConsumeOptions, GroupBatch } from "./groups/group-consumer.ts";
 export type { ProfileOptions } from "./profile.ts";
 export type { ReadOptions } from "./reads/log-reads.ts";
 export type { LogRecord, ReadRecord } from "./reads/reader.ts";
+export type { AsyncCodec, Codec, Schema, TypedTopicOptions } from "./record-codecs.ts";
+export type { Table, TableChange, TableOptions } from "./tables/table.ts";
 export type {
   CreateTopicOptions,
   DescribeOptions,
@@ -66,15 +68,7 @@ export type {
 } from "./topics.ts";
 export type { Transaction, TransactionTopic } from "./transactions/transaction.ts";
 export type { TransactionOptions } from "./transactions/transactions.ts";
-export type {
-  AsyncCodec,
-  Codec,
-  Schema,
-  TypedRecord,
-  TypedRecordInput,
-  TypedTopic,
-  TypedTopicOptions,
-} from "./typed-topic.ts";
+export type { TypedReadOptions, TypedRecord, TypedRecordInput, TypedTopic } from "./typed-topic.ts";
 export type {
   Delivery,
   Handler,

@@ -1,0 +1,71 @@
+// The rows of a table: for each key its value, and the place of the record that has set it.
+
+export interface Row {
+  readonly value: unknown;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** `row` is undefined if the key was deleted, and `previous` if it is new. */
+export type RowListener = (key: unknown, row: Row | undefined, previous: Row | undefined) => void;
+
+export class Rows {
+  readonly #byKey = new Map<unknown, Row>();
+  /** A Map compares objects by identity. So one object stands for all keys with the same bytes. */
+  readonly #objects = new Map<string, unknown>();
+  readonly #identify: (key: object) => string;
+  /** Null while nobody listens, which saves a lookup for each record. */
+  changed: RowListener | null = null;
+
+  /** `identify` returns the same text for equal keys. */
+  constructor(identify: (key: object) => string) {
+    this.#identify = identify;
+  }
+
+  get all(): ReadonlyMap<unknown, Row> {
+    return this.#byKey;
+  }
+
+  get(key: unknown): Row | undefined {
+    return this.#byKey.get(isObject(key) ? this.#objects.get(this.#identify(key)) : key);
+  }
+
+  set(given: unknown, row: Row): void {
+    const key = isObject(given) ? this.#objects.getOrInsert(this.#identify(given), given) : given;
+    const previous = this.changed === null ? undefined : this.#byKey.get(key);
+    this.#byKey.set(key, row);
+    this.changed?.(key, row, previous);
+  }
+
+  delete(given: unknown): void {
+    const id = isObject(given) ? this.#identify(given) : null;
+    const key = id === null ? given : this.#objects.get(id);
+    const previous = this.#byKey.get(key);
+    if (previous === undefined) return;
+    this.#byKey.delete(key);
+    if (id !== null) this.#objects.delete(id);
+    this.changed?.(key, undefined, previous);
+  }
+
+  /** Deletes the rows whose records lie before the start of their partition. */
+  trim(starts: readonly number[]): void {
+    for (const [key, { partition, offset }] of this.#byKey)
+      if (offset < (starts[partition] ?? 0)) this.delete(key);
+  }
+
+  /** Tells `changed` how these rows differ from earlier ones of the same topic. */
+  reportChangesSince(earlier: Rows): void {
+    if (this.changed === null) return;
+    for (const [key, previous] of earlier.all)
+      if (this.get(key) === undefined) this.changed?.(key, undefined, previous);
+    for (const [key, row] of this.#byKey) {
+      const previous = earlier.get(key);
+      if (previous?.offset !== row.offset || previous.partition !== row.partition)
+        this.changed?.(key, row, previous);
+    }
+  }
+}
+
+function isObject(key: unknown): key is object {
+  return typeof key === "object" && key !== null;
+}
