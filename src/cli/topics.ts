@@ -170,6 +170,7 @@ function offloadingOf(topic: TopicDescription): string[] {
 
 export function drawTopic(topic: TopicDescription): readonly string[] {
   const { retentionMs, retentionBytes, cleanup, recordBytesMax } = topic.settings;
+  const windowMs = topic.settings.idempotencyWindowMs;
   const compression = topic.settings[COMPRESSION_NAME];
   const unused = cleanup === "compact" ? " (no effect)" : "";
   const settings = [
@@ -179,6 +180,7 @@ export function drawTopic(topic: TopicDescription): readonly string[] {
       ? [`retention ${sizeText(retentionBytes)}${unused}`]
       : []),
     ...(typeof recordBytesMax === "number" ? [`records up to ${sizeText(recordBytesMax)}`] : []),
+    ...(windowMs ? [`idempotency window ${timeText(windowMs)}`] : []),
     ...(compression ? [`compression ${compression}`] : []),
     ...kafkaNamesIn(topic.settings)
       .filter((name) => name !== COMPRESSION_NAME)

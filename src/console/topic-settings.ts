@@ -23,6 +23,7 @@ export function textsOf(settings: TopicSettings, partitions: number): SettingTex
     recordBytesMax: size(settings.recordBytesMax) ?? "",
     compactAfter: time(settings.compactAfterMs),
     tombstones: time(settings.tombstoneMs),
+    idempotencyWindow: settings.idempotencyWindowMs ? time(settings.idempotencyWindowMs) : "",
     compression: settings[COMPRESSION_NAME] ?? "producer",
     offload: settings.offload ? "on" : "off",
     localRetention: settings.localRetentionMs ? time(settings.localRetentionMs) : "",
@@ -35,6 +36,7 @@ export function optionsOf(changes: Partial<SettingTexts>): TopicOptions {
   const flags = {
     ...changes,
     ...(changes.recordBytesMax === "" && { recordBytesMax: "-1" }),
+    ...(changes.idempotencyWindow === "" && { idempotencyWindow: "default" }),
     ...(changes.localRetention === "" && { localRetention: "default" }),
     ...(changes.localRetentionBytes === "" && { localRetentionBytes: "default" }),
   };

@@ -731,6 +731,7 @@ function headOf(entry: Entry): EntryHead {
     bodyLength,
     bodyCrc,
     ...(entry.transaction && { transaction: entry.transaction }),
+    ...(entry.idempotency && { idempotency: entry.idempotency }),
     rawLength,
     producerId,
     epoch,

@@ -10,6 +10,7 @@ import {
 import { decodeAppendInPlace } from "../../api/proto/append-in-place.ts";
 import {
   appendBatchesRequest,
+  decodeAppendOnceRequest,
   encodeAppendBatchesResponse,
   encodeAppendResponse,
   targetOf,
@@ -17,7 +18,13 @@ import {
 import { encodeFetchResponse } from "../../api/proto/cairn-fetch.ts";
 import { decodeReadRequest, encodeReadResponse } from "../../api/proto/cairn-read.ts";
 import { Malformed } from "../../api/proto/fields.ts";
-import type { BackupResponse, Cursor, Disk, Group } from "../../api/proto/generated/messages.ts";
+import {
+  AppendOnceResponse,
+  type BackupResponse,
+  type Cursor,
+  type Disk,
+  type Group,
+} from "../../api/proto/generated/messages.ts";
 import {
   consumeResponseLength,
   decodeConsumeRequest,
@@ -28,6 +35,7 @@ import {
 import type { Codec } from "../../api/proto/message.ts";
 import type { AppendRequest, ReadResponse, TopicRequest } from "../../api/proto/rpc-messages.ts";
 import { GET_SERVER_PATH, RPC } from "../../api/proto/rpcs.ts";
+import { appendOnce } from "../../api/service/appends/append-once.ts";
 import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
@@ -194,6 +202,11 @@ function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cai
       decodeAppendInPlace,
       (caller, request) => service.append(caller, request),
       encodeAppendResponse,
+    ),
+    AppendOnce: unary(
+      decodeAppendOnceRequest,
+      (caller, request) => appendOnce(service.spreads, caller, request),
+      AppendOnceResponse.encode,
     ),
     AppendStream: inOrder(
       (caller, sink) => service.appendStream(caller, sink),

@@ -1,6 +1,7 @@
 // The OpenAPI document of the REST endpoints, which the server has at /openapi.json.
 // test/adapters/rest/openapi.test.ts compares it with real requests and answers.
 
+import { IDEMPOTENCY_KEY_BYTES_MAX } from "../../core/entries/idempotency.ts";
 import {
   BATCH_RECORDS_MAX,
   FORMATS,
@@ -124,6 +125,17 @@ const QUERY: Readonly<Record<keyof Query, readonly [description: string, schema:
   split: ["Makes a record of each line that is not empty.", { ...TEXT, enum: ["lines"] }],
 };
 
+const KEY = {
+  name: "Idempotency-Key",
+  in: "header",
+  description:
+    "Within the topic's window, a repeat gets the first answer, and another request with this key gets 422. Send a single record as a list of one.",
+  schema: { ...TEXT, minLength: 1, maxLength: IDEMPOTENCY_KEY_BYTES_MAX },
+};
+const REPLAYED = {
+  "Idempotent-Replayed": { description: "Present if the key was known already.", schema: FLAG },
+};
+
 interface Operation {
   readonly operationId: string;
   readonly summary: string;
@@ -207,12 +219,13 @@ function describeRoute(route: Route): Json {
     const [description, schema] = QUERY[name];
     return { name, in: "query", description, schema };
   });
+  const isAppend = route.startsWith("POST ");
   return {
     ...names,
-    parameters: [...inPath, ...inQuery],
+    parameters: [...inPath, ...inQuery, ...(isAppend ? [KEY] : [])],
     ...(takes && { requestBody: { required: true, content: takes } }),
     responses: {
-      200: { description: "Success.", content: gives },
+      200: { description: "Success.", content: gives, ...(isAppend && { headers: REPLAYED }) },
       default: { description: "An error.", content: asJson(ref("Failure")) },
     },
   };

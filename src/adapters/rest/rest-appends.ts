@@ -1,6 +1,8 @@
 // The REST endpoints that append: turns a body into records, and answers with their offsets.
 
+import type { IncomingMessage } from "node:http";
 import { httpAnswerOf } from "../../api/service/fault-status.ts";
+import { decodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { preconditionOf } from "../sockets/http-rules.ts";
@@ -10,6 +12,10 @@ import { type AppendBody, parseAppendBody } from "./rest-json.ts";
 import { BATCH_RECORDS_MAX, isFault, malformed, type Query } from "./rest-requests.ts";
 
 const [LINE_FEED, CARRIAGE_RETURN] = [0x0a, 0x0d];
+/** COMPAT 0.7: it would take this body and ignore the header. It refuses every other request with a key. */
+const KEY_WITH_RECORD = malformed(
+  'with Idempotency-Key, write {"records":[…]} instead of {"record":…}',
+);
 
 export async function serveAppend(call: RestCall, body: Buffer): Promise<Outcome> {
   const { service, caller, route, topic, query, request, response } = call;
@@ -18,9 +24,13 @@ export async function serveAppend(call: RestCall, body: Buffer): Promise<Outcome
   if (isFault(parsed)) return parsed;
   if (preconditionOf(request, null) !== null) return CHANGED;
   const { records, isBatch } = parsed;
+  const idempotencyKey = parseKey(request);
+  if (isFault(idempotencyKey)) return idempotencyKey;
+  if (idempotencyKey !== undefined && !isRaw && !isBatch) return KEY_WITH_RECORD;
   const { parts, fault } = await service.spreads.append(caller, {
     topic: { name: topic ?? DEFAULT_TOPIC, partition: query.partition ?? null },
     records,
+    idempotencyKey,
     mayForward: true,
   });
   const places = records.map((): object | null => null);
@@ -28,8 +38,18 @@ export async function serveAppend(call: RestCall, body: Buffer): Promise<Outcome
     for (const [nth, position] of positions.entries())
       places[position] = { ...(topic !== undefined && { partition }), offset: offset + nth };
   if (fault !== null) return parts.length === 0 ? fault : refusePartly(fault, places);
+  if (parts[0]?.duplicate) response.setHeader("idempotent-replayed", "true");
   answerJson(response, JSON.stringify(isBatch ? { records: places } : places[0]));
   return null;
+}
+
+/** The header's text, without the quotes that the IETF's draft asks for. */
+function parseKey({ headersDistinct }: IncomingMessage): string | undefined | Fault {
+  const [given, other] = headersDistinct["idempotency-key"] ?? [];
+  if (given === undefined) return undefined;
+  if (other !== undefined) return malformed("Idempotency-Key: given more than once");
+  const key = decodeUtf8(Buffer.from(given.replace(/^"(.*)"$/, "$1"), "latin1"));
+  return key ?? malformed("Idempotency-Key: expected UTF-8");
 }
 
 /** Takes the body as one value, or each of its lines that is not empty. */

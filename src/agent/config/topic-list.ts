@@ -25,6 +25,7 @@ const FLAGS = new Map<string, keyof SettingFlags>([
   ["record-bytes-max", "recordBytesMax"],
   ["compact-after", "compactAfter"],
   ["tombstones", "tombstones"],
+  ["idempotency-window", "idempotencyWindow"],
   ["compression", "compression"],
 ]);
 

@@ -20,9 +20,9 @@ import {
   uintLength,
 } from "./fields.ts";
 import { Failure } from "./generated/messages.ts";
-import { bytes as bytesField, type Codec, message, repeated } from "./message.ts";
+import { bytes as bytesField, type Codec, message, repeated, text } from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
-import type { AppendRequest, TopicTarget } from "./rpc-messages.ts";
+import type { AppendOnceRequest, AppendRequest, TopicTarget } from "./rpc-messages.ts";
 
 export interface AppendResponse {
   readonly offset: number;
@@ -269,6 +269,20 @@ export function decodeAppendResponse(bytes: Uint8Array): AppendResponse | Malfor
   }
   const place = partition === 0 ? {} : { partition };
   return reader.malformed ?? { offset, term, duplicate, ...place };
+}
+
+/** `append` is an encoded AppendRequest. */
+export const appendOnceRequest: Codec<{
+  readonly idempotencyKey: string;
+  readonly append: Uint8Array;
+}> = message("AppendOnceRequest", { idempotencyKey: text(1), append: bytesField(2) });
+
+/** The records are views of `bytes`. */
+export function decodeAppendOnceRequest(bytes: Uint8Array): AppendOnceRequest | Malformed {
+  const request = appendOnceRequest.decode(bytes);
+  if (request instanceof Malformed) return request;
+  const append = decodeAppendRequest(request.append);
+  return append instanceof Malformed ? append : { ...request, append };
 }
 
 export const APPEND_BATCHES_MAX = 1024;

@@ -47,6 +47,11 @@ export interface AppendRequest {
   readonly transactionId?: string;
 }
 
+export interface AppendOnceRequest {
+  readonly idempotencyKey: string;
+  readonly append: AppendRequest;
+}
+
 /** Sizes are left out by default. */
 export interface TopicsQuery extends Omit<ListTopicsRequest, "withSizes"> {
   readonly withSizes?: boolean;

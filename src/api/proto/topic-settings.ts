@@ -14,6 +14,7 @@ const LIMITS = [
   "recordBytesMax",
   "localRetentionMs",
   "localRetentionBytes",
+  "idempotencyWindowMs",
 ] as const;
 const TIMES = ["compactAfterMs", "tombstoneMs"] as const;
 const KAFKA = "kafka.";

@@ -269,6 +269,11 @@ export class Rewind {
       startOffset,
       fence,
       producers: producersOf(nearest.producers),
+      // The key of an append after the cut would make its repeat pass for a duplicate.
+      keys: nearest.keys?.filter(
+        ({ partition, offset, index }) =>
+          index <= this.#point.index && offset < (partitions.get(partition)?.endOffset ?? 0),
+      ),
       ...this.#consumers(earlier, nearest, partitions, ranges.uncertainFrom, losses),
       topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },
     };

@@ -15,7 +15,7 @@ import {
   TRANSIENT_EPOCH_MIN,
 } from "../../core/entries/record-batch.ts";
 import { onAbort } from "../abort-signals.ts";
-import { callOptions, maybeCount, maybeText } from "../arguments.ts";
+import { callOptions, maybeCount, maybeText, wrong } from "../arguments.ts";
 import type { AppendResult } from "../calls.ts";
 import type { ClientTime } from "../client-time.ts";
 import { UNSENT } from "../connection/channel.ts";
@@ -70,11 +70,18 @@ export interface AppendOptions {
    * rejects with "fenced-off". An append with a token is sent in a batch of its own.
    */
   readonly fencingToken?: string;
+  /**
+   * Makes the append safe to repeat, also from another process. Within the topic's
+   * `idempotencyWindowMs`, a repeat stores nothing and gets the first result, and the same key with other
+   * records rejects with "idempotency-key-reused". 1 to 255 bytes. Such an append is a call of its own:
+   * it is not compressed, and not ordered with other appends.
+   */
+  readonly idempotencyKey?: string;
   /** Stops waiting. Records that were sent may be in the log: see `isOutcomeUnknown`. */
   readonly signal?: AbortSignal;
 }
 
-export const APPEND_OPTIONS = ["expectedEndOffset", "fencingToken"] as const;
+export const APPEND_OPTIONS = ["expectedEndOffset", "fencingToken", "idempotencyKey"] as const;
 
 /** Counts since the client was created. */
 export interface ProducerCounts {
@@ -601,12 +608,17 @@ export function appendOptions<Options extends AppendOptions>(
   known: readonly (keyof Options & string)[] = APPEND_OPTIONS,
 ): AppendOptions {
   const given = callOptions("append", options, known);
-  const { expectedEndOffset, fencingToken, signal } = given;
+  const { expectedEndOffset, fencingToken, idempotencyKey: key, signal } = given;
   // PERF: most appends have no condition.
-  if (expectedEndOffset === undefined && fencingToken === undefined) return given;
+  if (expectedEndOffset === undefined && fencingToken === undefined && key === undefined)
+    return given;
   const end = maybeCount("append: expectedEndOffset", expectedEndOffset);
   const token = maybeText("append: fencingToken", fencingToken);
+  // UTF-8 would give all lone surrogates the same bytes.
+  if (key !== undefined && (typeof key !== "string" || !key.isWellFormed()))
+    throw wrong("append: idempotencyKey", "text", key);
   return {
+    ...(key === undefined ? {} : { idempotencyKey: key }),
     ...(end === undefined ? {} : { expectedEndOffset: end }),
     ...(token === undefined ? {} : { fencingToken: token }),
     ...(signal === undefined ? {} : { signal }),

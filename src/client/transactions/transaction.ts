@@ -4,7 +4,7 @@
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 import { aborted, unlessAborted } from "../abort-signals.ts";
 import { copyRecords } from "../appends/encoded-records.ts";
-import { APPEND_OPTIONS, appendOptions } from "../appends/producer.ts";
+import { appendOptions } from "../appends/producer.ts";
 import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-appends.ts";
 import { maybeCount, type RecordInput, recordsOf, topicName } from "../arguments.ts";
 import { CairnError, remedyOf, unknownOutcome } from "../errors.ts";
@@ -32,8 +32,8 @@ export interface TransactionTopic<Input> {
   append(records: readonly Input[], options?: Options): Promise<TopicAppendResult>;
 }
 
-type Options = Omit<TopicAppendOptions, "signal">;
-const OPTIONS = ["partition", ...APPEND_OPTIONS] as const;
+type Options = Omit<TopicAppendOptions, "signal" | "idempotencyKey">;
+const OPTIONS = ["partition", "expectedEndOffset", "fencingToken"] as const;
 
 export class TransactionRun {
   /** Final once `run` has settled. */

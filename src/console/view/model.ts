@@ -72,6 +72,8 @@ export interface SettingTexts {
   readonly recordBytesMax: string;
   readonly compactAfter: string;
   readonly tombstones: string;
+  /** Empty: the default. */
+  readonly idempotencyWindow: string;
   readonly compression: string;
   readonly offload: string;
   /** Empty: the cluster's setting. */

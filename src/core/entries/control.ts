@@ -323,6 +323,7 @@ export function draftIn(
     sequence: draft.sequence,
     bytes: draft.bytes,
   };
-  const { transaction } = draft;
+  const { transaction, idempotency } = draft;
+  if (idempotency !== undefined) return Object.assign(placed, { idempotency });
   return transaction === undefined ? placed : Object.assign(placed, { transaction });
 }

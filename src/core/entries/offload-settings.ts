@@ -50,7 +50,9 @@ function obstacleIn({ cleanup = "delete", retentionBytes }: Partial<TopicSetting
 }
 
 /** A topic's settings as clients of Cairn's own API see them, with the local retention that applies. */
-export function shownSettingsOf({ settings, localRetention }: TopicInfo): TopicSettings {
+export function shownSettingsOf({ settings: all, localRetention }: TopicInfo): TopicSettings {
+  const { idempotencyWindowMs, ...rest } = all;
+  const settings = idempotencyWindowMs ? all : rest;
   if (localRetention !== undefined) {
     const { localMs, localBytes } = localRetention;
     const limits = {

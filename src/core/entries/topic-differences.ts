@@ -1,5 +1,6 @@
 // Compares an existing topic with what its owner has asked for, in `ifMissing` or in a declaration.
 
+import { IDEMPOTENCY_WINDOW_MS } from "./idempotency.ts";
 import { TOPIC_SETTINGS, type TopicSettings, withUnlimited } from "./topics.ts";
 
 /** Partitions of 0 and absent settings were not asked for. */
@@ -20,6 +21,7 @@ const RETENTIONS: readonly string[] = ["retentionMs", "retentionBytes"];
 const RESOLVED_DEFAULTS: Partial<TopicSettings> = {
   ...TOPIC_SETTINGS,
   offload: false,
+  idempotencyWindowMs: IDEMPOTENCY_WINDOW_MS,
   "kafka.compression.type": "producer",
 };
 

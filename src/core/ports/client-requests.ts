@@ -100,6 +100,8 @@ export type ClientRequest =
       readonly transaction?: TransactionCondition | undefined;
       /** One of Kafka's producers that the log does not know may begin at any sequence. */
       readonly mayResume?: boolean;
+      /** With an idempotency key: how many keys must fit into their table. Absent: 1. */
+      readonly keysNeeded?: number;
       /**
        * A follower may pass this to the leader: a change of a topic, of settings or of rights, or plain
        * records without a producer or a condition.
@@ -292,6 +294,8 @@ export type Answer =
       readonly duplicate: boolean;
       /** When the entry was durable on the leader's disk; null if other nodes were faster. */
       readonly durableAt: Instant | null;
+      /** For the repeat of an idempotency key: the `partitions` of its first append. */
+      readonly splitAmong?: number;
       /** After a change of a transaction: what its producer uses from now on. */
       readonly producer?: ProducerEpoch | undefined;
     }

@@ -30,6 +30,7 @@ import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../entries/topics.ts";
 import { type AccessCheckpoint, decodeAccess, encodeAccess } from "./access.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
+import { decodeKeys, encodeKeys, type StoredKey } from "./idempotency-keys.ts";
 import { decodeGaps, encodeGaps, type Gap } from "./idle-clock.ts";
 import { decodeOffload, encodeOffload, type OffloadCheckpoint } from "./offload-checkpoint.ts";
 import type { Producer } from "./producers.ts";
@@ -88,6 +89,8 @@ export interface CheckpointState {
   readonly offload?: OffloadCheckpoint | undefined;
   /** Absent until users and rules in the log are enabled. */
   readonly access?: AccessCheckpoint | undefined;
+  /** Idempotency keys, the oldest first. */
+  readonly keys?: readonly StoredKey[] | undefined;
   /** The state of the user's state machine; empty if there is none. */
   readonly machine: FrozenBytes;
 }
@@ -104,6 +107,7 @@ export function* encodeInSteps(state: CheckpointState): Steps<FrozenBytes> {
     gaps: state.gaps && encodeGaps(state.gaps),
     offload: state.offload && (yield* encodeOffload(state.offload)),
     access: state.access && (yield* encodeAccess(state.access)),
+    keys: yield* encodeKeys(state.keys),
   };
   return joinSections(state.featureLevel, sections, yield* encodeCore(state));
 }
@@ -117,9 +121,10 @@ export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
   const gaps = sections.gaps && decodeGaps(sections.gaps);
   const offload = sections.offload && decodeOffload(sections.offload);
   const access = sections.access && decodeAccess(sections.access);
+  const keys = sections.keys && decodeKeys(sections.keys);
   if (state === null || transactions === null || settings === null) return null;
-  if (gaps === null || offload === null || access === null) return null;
-  return { ...state, featureLevel, transactions, settings, gaps, offload, access };
+  if (gaps === null || offload === null || access === null || keys === null) return null;
+  return { ...state, featureLevel, transactions, settings, gaps, offload, access, keys };
 }
 
 /** What a checkpoint has at every feature level. */

@@ -8,22 +8,27 @@
 //   transactional id                  transactional-id-expiry-ms    idle-grace-ms
 //   group without members or offsets  idle-grace-ms                 at once
 //   group without members             offsets-expiry-ms, if set     the same, or a week if it is not set
+//   idempotency key                   its topic's window            the same
 //
 // Nothing goes while it has an open transaction or members.
 
-import type { WallMs } from "../base/ids.ts";
+import type { PartitionId, WallMs } from "../base/ids.ts";
 import type { ClusterSettings } from "../entries/cluster-settings.ts";
 import type { ProducerPair } from "../entries/expiry.ts";
+import { idempotencyWindowMs } from "../entries/topics.ts";
+import type { StoredKey } from "./idempotency-keys.ts";
 import { type Gap, idleSince } from "./idle-clock.ts";
 import { isKafka, type Producer } from "./producers.ts";
 import type { State } from "./state.ts";
 import type { UseOrder } from "./use-order.ts";
 
-export type AgeingTable = "producers" | "transactional-ids" | "groups" | "group-offsets";
+export type AgeingTable =
+  "producers" | "transactional-ids" | "groups" | "group-offsets" | "idempotency-keys";
 
 export type IdleRow =
   | { readonly kind: "producer"; readonly pair: ProducerPair }
   | { readonly kind: "transactional-id"; readonly id: string }
+  | { readonly kind: "key"; readonly keyHash: string }
   | { readonly kind: "group"; readonly name: string; readonly offsetCount: number };
 
 /** Gets rows one by one, and returns whether it wants more. */
@@ -54,8 +59,8 @@ export class IdleRows {
 
   /** Whether any row waits for time to pass. */
   get isAgeing(): boolean {
-    const { transientProducers, chosenProducers, transactions, groups } = this.#state;
-    const orders = [transientProducers, transactions.idle, groups.bare];
+    const { transientProducers, chosenProducers, transactions, groups, keys } = this.#state;
+    const orders = [transientProducers, transactions.idle, groups.bare, keys.order];
     if (orders.some(({ isEmpty }) => !isEmpty)) return true;
     // These never expire, but a full table can remove them only after their grace.
     const usedAt = chosenProducers.newest?.lastTimestamp ?? -Infinity;
@@ -87,6 +92,31 @@ export class IdleRows {
     this.#groups("bare", this.#since(graceMs), take);
     if (this.#offsetsExpiryMs !== null) this.spare("group-offsets", take);
     this.#producers(this.#state.transientProducers, settings["producer-expiry-ms"], take);
+    this.#keys(take);
+  }
+
+  /** Whether the key's window has ended, or its topic was deleted. */
+  isOver({ partition, timestamp }: StoredKey): boolean {
+    return timestamp <= this.#keysSince(partition);
+  }
+
+  /** A partition's keys with this log time or an earlier one may go. */
+  #keysSince(id: PartitionId): number {
+    const { topics } = this.#state;
+    if (!topics.exists(id)) return Infinity;
+    // The entry that creates the partition may not be committed yet.
+    const topic = topics.latest(topics.placeOf(id)?.topic ?? "");
+    return topic === null ? -Infinity : this.#since(idempotencyWindowMs(topic.settings));
+  }
+
+  /** PERF: passes all keys that stay, because each topic has its own window. */
+  #keys(take: Take): void {
+    const sinces = new Map<PartitionId, number>();
+    this.#state.keys.order.walk(({ partition, timestamp, keyHash }) => {
+      const since = sinces.get(partition) ?? this.#keysSince(partition);
+      sinces.set(partition, since);
+      return timestamp > since || take({ kind: "key", keyHash });
+    });
   }
 
   /** Producers that never expire, but whose topics are gone. PERF: looks at all of them. */
@@ -102,6 +132,7 @@ export class IdleRows {
   spare(table: AgeingTable, take: Take): void {
     const state = this.#state;
     if (table === "transactional-ids") this.#ids(this.#settings["idle-grace-ms"], take);
+    else if (table === "idempotency-keys") this.#keys(take);
     else if (table === "producers") {
       this.#producers(state.transientProducers, 0, take);
       this.#producers(state.chosenProducers, 0, take);

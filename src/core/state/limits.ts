@@ -74,6 +74,15 @@ const LIMITS = {
       groups.live(0 as WallMs).map(({ group, offsetCount }) => [group.name, offsetCount]),
     remedy: `delete unused groups, ${raise("group-offsets-max")}`,
   },
+  "idempotency-keys": {
+    size: ({ keys }) => keys.size,
+    max: ({ settings }) => settings.latest["idempotency-keys-max"],
+    users: ({ keys, topics }) =>
+      keys.order
+        .values()
+        .map(({ partition }) => each(topics.placeOf(partition)?.topic ?? "(deleted topics)")),
+    remedy: `shorten the --idempotency-window of these topics, ${raise("idempotency-keys-max")}`,
+  },
   cursors: {
     size: ({ cursors }) => cursors.room.size,
     max: ({ cursors }) => cursors.room.max,
@@ -112,6 +121,7 @@ export const AGEING_TABLES: readonly AgeingTable[] = [
   "transactional-ids",
   "groups",
   "group-offsets",
+  "idempotency-keys",
 ];
 
 export function limitOf(name: LimitName): Limit {

@@ -19,7 +19,15 @@ const VERSION = 4;
 const HEAD_BYTES = 12;
 const SECTION_HEAD_BYTES = 8;
 /** A section's tag is its position here, so new names go to the end. */
-const NAMES = ["transactions", "settings", "listEnds", "gaps", "offload", "access"] as const;
+const NAMES = [
+  "transactions",
+  "settings",
+  "listEnds",
+  "gaps",
+  "offload",
+  "access",
+  "keys",
+] as const;
 
 export type Sections = Partial<Record<(typeof NAMES)[number], Uint8Array | undefined>>;
 

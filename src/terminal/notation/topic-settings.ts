@@ -2,6 +2,7 @@
 
 import { parseSize, parseTime, SIZE_UNITS, TIME_UNITS } from "../../core/base/encoding/units.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
+import { IDEMPOTENCY_WINDOW_MS_MAX } from "../../core/entries/idempotency.ts";
 import {
   type Cleanup,
   COMPRESSION_NAME,
@@ -19,6 +20,7 @@ export interface SettingFlags {
   readonly recordBytesMax?: string;
   readonly compactAfter?: string;
   readonly tombstones?: string;
+  readonly idempotencyWindow?: string;
   readonly compression?: string;
   readonly offload?: string;
   readonly localRetention?: string;
@@ -67,11 +69,23 @@ export function settingsOf(flags: SettingFlags): Partial<TopicSettings> {
       ? {}
       : { compactAfterMs: limited("--compact-after", compactAfter) }),
     ...(tombstones === undefined ? {} : { tombstoneMs: limited("--tombstones", tombstones) }),
+    ...(flags.idempotencyWindow !== undefined && {
+      idempotencyWindowMs: parseWindow(flags.idempotencyWindow),
+    }),
     ...(flags.compression !== undefined && {
       [COMPRESSION_NAME]: compressionTypeOf(flags.compression),
     }),
     ...offloadSettingsOf(flags),
   };
+}
+
+/** Null for `default`. */
+function parseWindow(text: string): number | null {
+  if (text === "default") return null;
+  const ms = parseTime(text);
+  if (ms >= 1 && ms <= IDEMPOTENCY_WINDOW_MS_MAX && !/\d$/.test(text)) return ms;
+  const known = "a time of up to 30d, such as 10m, or `default`";
+  throw new CommandError(`--idempotency-window: expected ${known}, got "${text}"`, EXIT.usage);
 }
 
 /** For these, `default` means the cluster's setting. */

@@ -6,6 +6,7 @@ import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { RestServer, type RestServerOptions } from "../../../src/adapters/rest/rest-server.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService } from "../../../src/api/service/log-service.ts";
+import { sha256Of } from "../../../src/backup/sha256.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import type { TopicSettings } from "../../../src/core/entries/topics.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
@@ -61,7 +62,7 @@ export class RestCluster {
     const clock = { now: () => nodes.timeline.now as Instant, wall: () => nodes.time };
     const service = new LogService(
       { ...SERVICE_OPTIONS, ...ROOMY, anonymousSubject: "ann" } as typeof SERVICE_OPTIONS,
-      { authorizer, clock, packing: REAL_PACKING, telemetry },
+      { authorizer, clock, packing: REAL_PACKING, sha256: sha256Of, telemetry },
     );
     member.clients = service;
     service.attach(member.host);
@@ -87,12 +88,12 @@ export class RestCluster {
   }
 
   /** Lets virtual time pass until `isDone`, but only while some service waits for its node. */
-  async until(isDone: () => boolean): Promise<void> {
+  async until(isDone: () => boolean, stepMs = 1): Promise<void> {
     while (!isDone()) {
       const services = [...this.#served].flatMap(([{ life }, { service }]) =>
         life ? service : [],
       );
-      if (services.some(({ inFlight }) => inFlight > 0)) this.nodes.wait(1);
+      if (services.some(({ inFlight }) => inFlight > 0)) this.nodes.wait(stepMs);
       for (const service of services) service.expire();
       await pause();
     }

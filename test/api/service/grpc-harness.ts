@@ -4,6 +4,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { GrpcServer, type GrpcServerOptions } from "../../../src/adapters/grpc/grpc-server.ts";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { LogService, type LogServiceOptions } from "../../../src/api/service/log-service.ts";
+import { sha256Of } from "../../../src/backup/sha256.ts";
 import type { Instant, NodeId, WallMs } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import type { Authorizer } from "../../../src/core/ports/authorizer.ts";
@@ -49,7 +50,11 @@ export class TestServer {
     const telemetry = { notice: (notice: Notice) => void this.notices.push(notice) };
     const authorizer = options.authorizer ?? EVERYBODY;
     const ports = { authorizer, clock, packing: REAL_PACKING, telemetry };
-    this.service = new LogService(serviceOptions, { ...ports, beforeTurn: queueMicrotask });
+    this.service = new LogService(serviceOptions, {
+      ...ports,
+      sha256: sha256Of,
+      beforeTurn: queueMicrotask,
+    });
     this.node = new MemoryNode(cluster, name, this.service);
     this.service.attach(this.node);
     this.grpc = new GrpcServer(this.service, {

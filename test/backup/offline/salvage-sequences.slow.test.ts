@@ -44,10 +44,10 @@ function nodeWithTopic(given: Partial<TopicSettings> = {}): SoleNode {
   return node;
 }
 
-/** Destroys the header or the body of the last entry of this kind. */
-function without(image: DiskImage, kind: EntryKind, part = "header"): DiskImage {
+/** Destroys the header or the body of an entry of this kind, by default the last. */
+function without(image: DiskImage, kind: EntryKind, part = "header", at = -1): DiskImage {
   const frames = framesIn(image).filter(({ head }) => head.kind === kind);
-  const last = frames.sort((a, b) => a.head.index - b.head.index).at(-1);
+  const last = frames.sort((a, b) => a.head.index - b.head.index).at(at);
   if (last === undefined) throw new Error(`the log has no ${kind}`);
   const bytes = Uint8Array.from(image.get(last.file) ?? []);
   const from = last.position + (part === "header" ? 0 : 96);
@@ -195,4 +195,18 @@ test("a directory whose files are half moved is not recovered into another one",
     fs.writeFileSync(path.join(data, name.endsWith(".store") ? ".replaced" : "", name), bytes);
   await expect(runRecover([data], { into, yes: true })).rejects.toThrow("--in-place");
   expect(fs.existsSync(into)).toBe(false);
+});
+
+test.each(["header", "body"])("only the key of a record that lost its %s is forgotten", (part) => {
+  const node = nodeWithTopic();
+  const keyed = (to: SoleNode, digit: string) => {
+    const idempotency = { keyHash: digit.repeat(24), digest: 1, partitions: 1 };
+    return to.get("appended", appendOf({ ...batchOf(to, digit), idempotency }, place));
+  };
+  for (const digit of "123") keyed(node, digit);
+  node.get("appended", appendOf(batchOf(node, "later")));
+  const damaged = without(node.stop("clean"), "topic-records", part, -2);
+  const next = new SoleNode(new Prng("again"), OPTIONS, salvaged(damaged, 1, node.now), node.now);
+  expect([..."123"].map((digit) => keyed(next, digit).duplicate)).toEqual([true, false, true]);
+  expect(keysIn(next)).toEqual(["1", "3", "2"]);
 });

@@ -124,14 +124,30 @@ describe.skipIf(released === "")("servers of the previous release", { timeout: 3
       expected.push(`led by n${nth}`);
       await client.append([{ value: `led by n${nth}` }]);
     };
+    const appendOnce = () => topic.append([{ value: "once" }], { idempotencyKey: "k" });
+    const expectNoKeys = async () => {
+      const settings = { idempotencyWindowMs: 60_000 };
+      for (const call of [appendOnce, () => client.configureTopic("orders", { settings })])
+        await expect(call()).rejects.toThrow(/feature level 6.*cairn upgrade finish/);
+    };
+    await expectNoKeys();
     for (const nth of NAMES.keys()) {
       await servers.stop(nth, nth === 1 ? "SIGKILL" : "SIGTERM");
       servers.start(nth, mainFile);
       await appendOn(nth);
       // The last of the old servers leads the new ones.
       if (nth === 1) await appendOn(2);
+      await expectNoKeys();
     }
+    // Until the upgrade is finished, a member can go back.
+    await servers.stop(0);
+    servers.start(0, released);
+    await appendOn(0);
+    await servers.stop(0);
+    servers.start(0, mainFile);
+    await appendOn(0);
     expect(await client.finishUpgrade()).toBe(FEATURE_LEVEL_MAX);
+    expect(await appendOnce()).toEqual(await appendOnce());
     await servers.stop(0);
     servers.wipe(0);
     servers.start(0, mainFile);
@@ -141,6 +157,6 @@ describe.skipIf(released === "")("servers of the previous release", { timeout: 3
     await servers.stop(2);
     expect(await texts(client.read({ from: 5 }))).toEqual(expected);
     expect(await client.fetchCursor("c")).toMatchObject({ offset: 7 });
-    expect(await texts(topic.read())).toEqual(values);
+    expect(await texts(topic.read())).toEqual([...values, "once"]);
   });
 });

@@ -31,6 +31,7 @@ export const GENERATED_RPCS = {
   DeleteGroup: { path: "/cairn.v1.Groups/DeleteGroup", action: "describe", isOfTopic: false, route: "leader", isStream: false, request: messages.DeleteGroupRequest, response: NO_RESULT },
   ListGroups: { path: "/cairn.v1.Groups/ListGroups", action: "describe", isOfTopic: false, route: "follower", isStream: false, request: messages.ListGroupsRequest, response: messages.ListGroupsResponse },
   Append: { path: "/cairn.v1.Log/Append", action: "produce", isOfTopic: true, route: "leader", isStream: false },
+  AppendOnce: { path: "/cairn.v1.Log/AppendOnce", action: "produce", isOfTopic: true, route: "leader", isStream: false, response: messages.AppendOnceResponse },
   AppendStream: { path: "/cairn.v1.Log/AppendStream", action: "produce", isOfTopic: true, route: "leader", isStream: true },
   AppendBatches: { path: "/cairn.v1.Log/AppendBatches", action: "produce", isOfTopic: true, route: "leader", isStream: false },
   Read: { path: "/cairn.v1.Log/Read", action: "consume", isOfTopic: true, route: "follower", isStream: false },

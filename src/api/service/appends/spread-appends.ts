@@ -1,41 +1,42 @@
 // Appends the records of one request to the partitions of their keys, for callers that do not know a
 // topic's partitions. The records for one partition are a part, and become one entry.
+//
+// With an idempotency key, the part with the first record goes alone. The leader knows from it whether
+// the request is new, a repeat or another one, and how a first attempt was divided. The other parts
+// follow with keys of their own, so a repeat adds those that a failed attempt has left out.
 
+import { assert } from "../../../core/base/assert.ts";
 import type { Fault } from "../../../core/base/faults.ts";
 import { partitionOfKey } from "../../../core/base/partitioner.ts";
-import type { NewRecord } from "../../../core/entries/record-batch.ts";
+import { type NewRecord, withEmptyAsData } from "../../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../../core/entries/topics.ts";
-import type { TopicTarget } from "../../proto/rpc-messages.ts";
+import type { Answer } from "../../../core/ports/client-requests.ts";
+import type { AppendRequest, TopicTarget } from "../../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import type { Respond } from "../in-flight.ts";
+import { BUSY_RETRY_MS, type Respond } from "../in-flight.ts";
 import type { NodeRequests } from "../node-requests.ts";
 import type { TopicRequests } from "../requests/topics.ts";
-import {
-  factsOf,
-  NO_CONDITIONS,
-  type ServiceAppend,
-  validateRecords,
-  withEmptyValuesKept,
-} from "./batch-admission.ts";
+import { factsOf, NO_CONDITIONS, type ServiceAppend, validateRecords } from "./batch-admission.ts";
+import { RequestHashes, type Sha256, validateKey } from "./idempotency-keys.ts";
 
-export interface SpreadRequest {
+export interface SpreadRequest
+  extends Partial<Pick<AppendRequest, "expectedEndOffset" | "fencingToken">> {
   readonly topic: TopicTarget;
   readonly records: readonly NewRecord[];
+  readonly idempotencyKey?: string | undefined;
   /** A follower passes the records to the leader, and waits for one during an election. */
   readonly mayForward?: true;
 }
 
-interface Part {
+interface Part extends Pick<ServiceAppend, "idempotency" | "keysNeeded"> {
   readonly partition: number;
   /** Where its records are in the request, ascending. */
   readonly positions: readonly number[];
 }
 
-export interface StoredPart extends Part {
-  /** Of its first record. */
-  readonly offset: number;
-}
+export type StoredPart = Pick<Part, "partition" | "positions"> &
+  Pick<Extract<Answer, { kind: "appended" }>, "offset" | "term" | "duplicate" | "splitAmong">;
 
 export interface SpreadResult {
   /** The parts that are in the log. There may be some in spite of a fault. */
@@ -48,6 +49,9 @@ export interface SpreadPorts {
   readonly node: NodeRequests;
   readonly access: Access;
   readonly topics: Pick<TopicRequests, "list">;
+  readonly sha256: Sha256 | undefined;
+  /** The memory of the requests without an answer. A larger one is served alone. */
+  readonly bytesMax: number;
   /** Appends one batch, without a check of rights. */
   append(request: ServiceAppend, respond: Respond): void;
 }
@@ -60,33 +64,58 @@ interface Layout {
 
 /** How often a part is sent while the leader keeps changing. */
 const ATTEMPTS_MAX = 3;
+/** About what a decoded record takes besides its bytes. */
+const RECORD_OBJECT_BYTES = 200;
+const NO_LEADER: Fault = { code: "not-leader", leader: null, address: null };
+const BUSY: Fault = {
+  code: "overloaded",
+  what: "bytes of appends in flight",
+  retryAfterMs: BUSY_RETRY_MS,
+};
+const SEVERAL_ENDS: Fault = {
+  code: "malformed",
+  what: "an expected end offset needs records of one partition",
+};
 
 export class SpreadAppends {
   readonly #ports: SpreadPorts;
   /** Records without keys go to the next partition with each request. */
   #turn = 0;
+  #bytes = 0;
 
   constructor(ports: SpreadPorts) {
     this.#ports = ports;
   }
 
   async append(caller: Caller, given: SpreadRequest): Promise<SpreadResult> {
-    const { topic } = given;
-    const refused =
+    const { idempotencyKey: key, topic, ...rest } = given;
+    const whole = factsOf(given.records);
+    const bytes = whole.totalBytes + RECORD_OBJECT_BYTES * whole.count;
+    const fault =
       this.#ports.access.refusal(caller, topicNeed(topic.name, "write")) ??
-      validateRecords(given.records);
-    if (refused !== null) return { parts: [], fault: refused };
-    const layout = await this.#findLayout(caller, topic);
-    if ("code" in layout) return { parts: [], fault: layout };
-    const request: ServiceAppend = withEmptyValuesKept(caller, {
-      ...NO_CONDITIONS,
-      ...given,
-      topic: layout.id === 0 ? topic : { id: layout.id, ...topic },
-    });
-    return this.#appendParts(caller, request, split(request, layout.partitions, this.#turn++));
+      validateRecords(given.records) ??
+      (key === undefined ? null : validateKey(key)) ??
+      (this.#bytes > 0 && this.#bytes + bytes > this.#ports.bytesMax ? BUSY : null);
+    if (fault !== null) return { parts: [], fault };
+    this.#bytes += bytes;
+    try {
+      const layout = await this.#findLayout(caller, topic);
+      if ("code" in layout) return { parts: [], fault: layout };
+      const request = {
+        ...NO_CONDITIONS,
+        ...rest,
+        records: given.records.map(withEmptyAsData),
+        topic: layout.id === 0 ? topic : { id: layout.id, ...topic },
+        whole,
+      };
+      if (key !== undefined) return await this.#appendOnce(caller, request, layout, key);
+      return await this.#send(caller, request, split(request, layout.partitions, this.#turn++));
+    } finally {
+      this.#bytes -= bytes;
+    }
   }
 
-  async #findLayout(caller: Caller, { name }: TopicTarget): Promise<Layout | Fault> {
+  async #findLayout(caller: Caller, { name, id }: TopicTarget): Promise<Layout | Fault> {
     if (name === DEFAULT_TOPIC) return { id: 0, partitions: 1 };
     // A follower may not know yet that the topic was replaced, or has got more partitions.
     const consistency = this.#ports.node.raft()?.role === "leader" ? "local" : "linearizable";
@@ -95,42 +124,69 @@ export class SpreadAppends {
       return answer.fault.code === "deadline-exceeded" ? NO_LEADER : answer.fault;
     const [topic] = answer.topics;
     if (topic === undefined) return { code: "unknown-topic", topic: name };
-    return { id: topic.id, partitions: topic.partitions.length };
+    return { id: id ?? topic.id, partitions: topic.partitions.length };
   }
 
-  async #appendParts(
+  async #appendOnce(
     caller: Caller,
     request: ServiceAppend,
-    all: readonly Part[],
+    { id, partitions }: Layout,
+    key: string,
   ): Promise<SpreadResult> {
+    const { sha256 } = this.#ports;
+    assert(sha256 !== undefined, "a service that gets idempotency keys can hash them");
+    const place = { id, partition: request.topic?.partition ?? null };
+    const hashes = new RequestHashes(sha256, key, place, request.records);
+    const planned = split(request, partitions, hashes.turn);
+    if (planned.length > 1 && request.expectedEndOffset !== null)
+      return { parts: [], fault: SEVERAL_ENDS };
+    const marks = { idempotency: hashes.first(partitions), keysNeeded: planned.length };
+    const begun = await this.#send(caller, request, [{ ...(planned[0] as Part), ...marks }]);
+    const [stored] = begun.parts;
+    if (stored === undefined) return begun;
+    // The topic may have had fewer partitions at the first attempt.
+    const among = stored.splitAmong ?? partitions;
+    const [own, ...others] = among === partitions ? planned : split(request, among, hashes.turn);
+    const first = { ...stored, ...own };
+    const further = others.map((part) => {
+      return { ...part, idempotency: hashes.further(first, part.partition, among), keysNeeded: 0 };
+    });
+    const { parts, fault } = await this.#send(caller, request, further);
+    return { parts: [first, ...parts], fault };
+  }
+
+  async #send(caller: Caller, request: ServiceAppend, all: readonly Part[]): Promise<SpreadResult> {
     const { node, append } = this.#ports;
-    const whole = factsOf(request.records);
     const stored: StoredPart[] = [];
+    let unknown: Fault | undefined;
     for (let open = all, attempt = 1; ; attempt++) {
-      const answers = await node.gather(open, ({ partition, positions }, respond) => {
+      const answers = await node.gather(open, ({ partition, positions, ...marks }, respond) => {
         if (caller.isGone) return { code: "cancelled" };
         const records = positions.map((at) => request.records[at] as NewRecord);
         const topic = { name: DEFAULT_TOPIC, ...request.topic, partition };
-        append({ ...request, topic, records, whole }, respond);
+        append({ ...request, ...marks, topic, records }, respond);
         return null;
       });
       const faults: Fault[] = [];
-      open = open.filter((part, nth) => {
+      open = open.filter(({ partition, positions }, nth) => {
         const answer = answers[nth] as (typeof answers)[number];
         if (answer.kind === "fault") faults.push(answer.fault);
-        else stored.push({ ...part, offset: answer.offset });
+        else stored.push({ ...answer, partition, positions });
         return answer.kind === "fault";
       });
-      const fault = faults.find(({ code }) => code === "outcome-unknown") ?? faults[0] ?? null;
-      const mayRetry = request.mayForward && faults.every(({ code }) => code === "not-leader");
-      if (fault === null || !mayRetry || attempt === ATTEMPTS_MAX) return { parts: stored, fault };
-      // This returns once a leader answers.
-      if ((await node.freshen(caller, "linearizable")) !== null) return { parts: stored, fault };
+      if (faults[0] === undefined) return { parts: stored, fault: null };
+      unknown ??= faults.find(({ code }) => code === "outcome-unknown");
+      const hasKey = open[0]?.idempotency !== undefined;
+      const isSafe = faults.every(
+        ({ code }) => code === "not-leader" || (hasKey && code === "outcome-unknown"),
+      );
+      const mayRetry = request.mayForward && isSafe && attempt < ATTEMPTS_MAX;
+      // Catching up ends once a leader answers.
+      if (!mayRetry || (await node.freshen(caller, "linearizable")) !== null)
+        return { parts: stored, fault: unknown ?? faults[0] };
     }
   }
 }
-
-const NO_LEADER: Fault = { code: "not-leader", leader: null, address: null };
 
 /** The parts of a request, that of its first record first. `turn` places the records without keys. */
 function split({ topic, records }: ServiceAppend, partitions: number, turn: number): Part[] {

@@ -61,6 +61,9 @@ export function baseOf(
     at,
     startOffset,
     producers: intact(end.producers),
+    keys: end.keys?.filter(
+      ({ partition, offset }) => !isLost({ offset, count: 1 }, gaps.get(partition)),
+    ),
     topics: end.topics && {
       ...end.topics,
       pages: pagesOf(marked, new Map(partitions)),
@@ -89,13 +92,15 @@ function withPositionsIn(
   };
 }
 
+function isLost(batch: Omit<PartitionSpan, "id">, gaps: readonly PartitionSpan[] = []): boolean {
+  return gaps.some(
+    ({ offset, count }) => batch.offset < offset + count && offset < batch.offset + batch.count,
+  );
+}
+
 /** The retry of a lost batch must not pass for a duplicate. If it was the last, it is stored again. */
 function withoutLost(producer: Producer, gaps: readonly PartitionSpan[]): Producer[] {
-  const isLost = (batch: Producer["batches"][number]): boolean =>
-    gaps.some(
-      ({ offset, count }) => batch.offset < offset + count && offset < batch.offset + batch.count,
-    );
-  const batches = producer.batches.filter((batch) => !isLost(batch));
+  const batches = producer.batches.filter((batch) => !isLost(batch, gaps));
   const last = batches.at(-1);
   if (last === undefined) return [];
   const next = producer.batches[producer.batches.indexOf(last) + 1];

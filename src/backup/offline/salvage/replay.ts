@@ -205,6 +205,7 @@ export class Replay {
     this.#skipTo(id, offset);
     const { producerId, index, transaction } = head;
     if (producerId !== 0 && !isMarker(head)) this.#state.acceptAfterLoss(head);
+    this.#state.keys.accept(head);
     topics.append(span, index);
     if (transaction === "records")
       topics.ranges.open(id, { producerId, firstOffset: offset, index });

@@ -22,6 +22,8 @@
 //
 // Bits 3-4 of the flags are 1 in a transaction, 2 for its abort marker and 3 for its commit marker.
 //
+// Bit 5 says that the producer's three fields hold an idempotency key instead (entries/idempotency.ts).
+//
 // A compacted frame has lost its body, or some of its records. What is left is a batch with fewer
 // records, whose checksum is at 60. The other fields stay, the checksum of the original
 // body included.
@@ -44,6 +46,7 @@ import {
   ownerOf,
   type PartitionSpan,
 } from "../../entries/entry.ts";
+import { type Idempotency, readIdempotency, writeIdempotency } from "../../entries/idempotency.ts";
 
 export const FRAME_VERSION = 1;
 /**
@@ -58,9 +61,9 @@ const CODEC_MASK = 0x07;
 const TRANSACTION_MASK = 0x18;
 const TRANSACTION_SHIFT = 3;
 const TRANSACTION_PARTS = [undefined, "records", "abort", "commit"] as const;
+const FLAG_IDEMPOTENCY = 0x20;
 const FLAG_COMPACTED = 0x40;
 const FLAG_CRITICAL = 0x80;
-const FLAGS_KNOWN = CODEC_MASK | TRANSACTION_MASK | FLAG_COMPACTED | FLAG_CRITICAL;
 const UNSIGNED_32_MAX = 0xffff_ffff;
 
 /** The code of each kind on disk. 0 is never used, so that zeros are not a frame. */
@@ -156,6 +159,10 @@ export function sealFrame(head: EntryHead, bytes: Uint8Array): FrozenBytes {
   HEADER_VIEW.setUint32(76, head.partition?.id ?? 0);
   putU64(HEADER_VIEW, 80, head.sequence);
   putU64(HEADER_VIEW, 88, head.partition?.offset ?? 0);
+  if (head.idempotency !== undefined) {
+    HEADER[2] |= FLAG_IDEMPOTENCY;
+    writeIdempotency(HEADER, 64, 80, head.idempotency);
+  }
   HEADER_VIEW.setUint32(8, headerCrc(HEADER, 0, HEADER_VIEW));
   frame.set(HEADER);
   return freeze(frame);
@@ -186,6 +193,12 @@ function checkSealable(head: EntryHead, bodyRoom: number): void {
   assert(isWhole(head.timestamp), "timestamp is not whole", head.timestamp);
   assert(isWhole(head.producerId), "producerId is not whole", head.producerId);
   assert(isWhole(head.sequence), "sequence is not whole", head.sequence);
+  const isPlain = head.producerId === 0 && head.transaction === undefined && hasRecords(head.kind);
+  assert(isPlain || head.idempotency === undefined, "a key takes the place of a producer");
+}
+
+function hasRecords(kind: EntryKind | undefined): boolean {
+  return kind === "records" || kind === "topic-records";
 }
 
 function hasSpan(kind: EntryKind | undefined): boolean {
@@ -224,10 +237,7 @@ export function decodeFrame(
   if (!isBelieved) return malformed("body checksum does not match");
   const frame = freeze(bytes.subarray(at, end));
   const { kind } = decoded.head;
-  const control =
-    kind === "records" || kind === "topic-records"
-      ? null
-      : decodeControl(kind, frame.subarray(FRAME_HEADER_BYTES));
+  const control = hasRecords(kind) ? null : decodeControl(kind, frame.subarray(FRAME_HEADER_BYTES));
   if (control === "malformed") return malformed(`the body of a ${kind} entry`);
   const entry = withFrame(decoded.head, frame);
   return {
@@ -274,6 +284,7 @@ export function withFrame(head: EntryHead, frame: FrozenBytes): Entry {
   };
   if (head.partition !== undefined) entry.partition = head.partition;
   if (head.transaction !== undefined) entry.transaction = head.transaction;
+  if (head.idempotency !== undefined) entry.idempotency = head.idempotency;
   if (head.isCompacted === true) entry.isCompacted = true;
   if (head.remainsCrc !== undefined) entry.remainsCrc = head.remainsCrc;
   return entry;
@@ -339,8 +350,9 @@ function checkedHead(
   if (code === 0) return malformed("kind is 0");
   const hasPartition = view.getUint32(at + 76) !== 0 || getU64(view, at + 88) !== 0;
   const transaction = TRANSACTION_PARTS[(flags & TRANSACTION_MASK) >> TRANSACTION_SHIFT];
+  const hasKey = (flags & FLAG_IDEMPOTENCY) !== 0;
   if (
-    (flags & ~FLAGS_KNOWN) !== 0 ||
+    (hasKey && (!hasRecords(kind) || transaction !== undefined)) ||
     (hasPartition && !hasSpan(kind)) ||
     (transaction !== undefined && kind !== "topic-records")
   ) {
@@ -348,6 +360,10 @@ function checkedHead(
   }
   const head = readHead(view, at, kind ?? "unknown", codec, critical);
   if (transaction !== undefined) head.transaction = transaction;
+  if (hasKey) {
+    const idempotency = readIdempotency(bytes, at + 64, at + 80);
+    Object.assign(head, { producerId: 0, epoch: 0, sequence: 0, idempotency });
+  }
   if (isCompacted) readCompacted(head);
   const what = brokenHead(head, limits);
   if (what !== null) return malformed(what);
@@ -357,6 +373,7 @@ function checkedHead(
 interface OfTopic {
   partition?: PartitionSpan;
   transaction?: EntryHead["transaction"];
+  idempotency?: Idempotency;
 }
 
 interface Compacted {

@@ -9,6 +9,7 @@ import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Control } from "../../entries/entry.ts";
+import { KEYS_FULL } from "../../state/idempotency-keys.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
 import type { State } from "../../state/state.ts";
@@ -86,7 +87,8 @@ export class Expiry implements Duty {
     const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
     const needed = table === "groups" ? size - max + 1 : wanted;
     const rows = this.#spareRows(new IdleRows(state, time), table, wanted, needed);
-    this.#futile = rows.length === 0 && table === "producers" ? { table, time } : null;
+    const isLong = table === "producers" || table === "idempotency-keys";
+    this.#futile = rows.length === 0 && isLong ? { table, time } : null;
     return this.#remove(now, time, rows);
   }
 
@@ -151,12 +153,14 @@ export class Expiry implements Duty {
       row.kind === "producer" ? { id: row.pair.id, partition: row.pair.partition } : [],
     );
     const groups = rows.flatMap((row) => (row.kind === "group" ? row.name : []));
+    const keys = rows.flatMap((row) => (row.kind === "key" ? row.keyHash : []));
     const entries = rows.flatMap((row): Control | [] =>
       row.kind === "transactional-id"
         ? { kind: "transaction", change: { kind: "expire", id: row.id } }
         : [],
     );
-    if (entries.length < rows.length) entries.push({ kind: "expiry", producers, groups });
+    if (entries.length < rows.length)
+      entries.push({ kind: "expiry", producers, groups, ...(keys.length > 0 && { keys }) });
     if (rows.length === 0 || !entries.every((control) => this.#propose(now, time, control)))
       return false;
     // It is logged before the commit, which may come under another leader.
@@ -176,12 +180,14 @@ export class Expiry implements Duty {
 
 function tableOf(fault: Fault): AgeingTable | null {
   if (fault === PRODUCERS_FULL) return "producers";
+  if (fault === KEYS_FULL) return "idempotency-keys";
   if (fault === IDS_FULL) return "transactional-ids";
   const limit = fault.code === "overloaded" ? fault.limit : undefined;
   return limit === "groups" || limit === "group-offsets" ? limit : null;
 }
 
 function isInUse({ groups, transactions, topics }: State, row: IdleRow): boolean {
+  if (row.kind === "key") return false;
   if (row.kind === "group") return groups.hasMembers(row.name);
   if (row.kind === "transactional-id") return transactions.latest(row.id)?.phase === "open";
   return transactions.isOpen(row.pair.id) && topics.exists(row.pair.partition);

@@ -78,7 +78,8 @@ export class LimitWatch implements Duty {
     const logged = this.#near.get(name)?.effect ?? -1;
     const effect = inUse >= (logged === 1 ? FAR : NEAR) * max ? 1 : 0;
     this.#near.set(name, { effect, countAt: after(now, COUNT_EVERY) });
-    if (effect <= logged) return;
+    // No key is forgotten early, so those whose windows have ended are no trouble.
+    if (effect <= logged || (effect === 0 && name === "idempotency-keys")) return;
     const facts = { limit: name, size, inUse, max, effect: EFFECTS[effect] ?? "" };
     this.#context.output.notice("warn", "limit-near", { ...facts, largest: users(), remedy });
   }

@@ -7,6 +7,7 @@ import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { decodeAccessChange, encodeAccessChange } from "../../entries/access.ts";
 import { settingChangesOf } from "../../entries/cluster-settings.ts";
 import type { Control } from "../../entries/entry.ts";
+import { type Idempotency, KEY_HASH } from "../../entries/idempotency.ts";
 import { type TopicChange, topicChangeOf } from "../../entries/topics.ts";
 import type { Answer } from "../../ports/client-requests.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
@@ -25,6 +26,8 @@ export interface ForwardedBatch {
   readonly isKeyed: boolean;
   readonly isLarge: boolean;
   readonly bodyCrc: number;
+  readonly idempotency: Idempotency | null;
+  readonly keysNeeded: number;
 }
 
 export type ForwardMessage =
@@ -46,6 +49,10 @@ const BATCH = record<ForwardedBatch>({
   isKeyed: flag,
   isLarge: flag,
   bodyCrc: count(),
+  idempotency: nullable(
+    record<Idempotency>({ keyHash: KEY_HASH, digest: count(), partitions: count() }),
+  ),
+  keysNeeded: count(),
 });
 
 export function isForwardType(type: number | undefined): boolean {

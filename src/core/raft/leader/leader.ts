@@ -421,6 +421,7 @@ export class Leader {
     if (draft.control !== undefined) entry.control = draft.control;
     if (draft.partition !== undefined) entry.partition = draft.partition;
     if (draft.transaction !== undefined) entry.transaction = draft.transaction;
+    if (draft.idempotency !== undefined) entry.idempotency = draft.idempotency;
     entry.frame = options.seal(entry, draft.bytes);
     this.#server.append(entry);
     return entry;

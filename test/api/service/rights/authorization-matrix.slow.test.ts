@@ -87,6 +87,7 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/log.v1.Log/GetServers": [{}, TO_DESCRIBE],
   "/log.v1.Log/GetServer": [{}, TO_DESCRIBE],
   "/cairn.v1.Log/Append": [{ records: [{ value: base64("x") }] }, TO_PRODUCE],
+  "/cairn.v1.Log/AppendOnce": [{ idempotencyKey: "k", append: { records: [{}] } }, TO_PRODUCE],
   "/cairn.v1.Log/AppendStream": [{ records: [{ value: base64("x") }] }, TO_PRODUCE],
   // Each partition is checked by itself (test/client/many-partitions.test.ts).
   "/cairn.v1.Log/AppendBatches": [{}, TO_DESCRIBE],

@@ -117,8 +117,20 @@ export class AppendAnswers {
   }
 
   /** The batch is in the log already; the answer waits until the original is committed. */
-  duplicate(requestId: RequestId, { index, term, offset }: AcceptedBatch, partition: number): void {
-    const place = { offset, index, term, durableAt: null, partition };
+  duplicate(
+    requestId: RequestId,
+    { index, term, offset }: Pick<AcceptedBatch, "index" | "term" | "offset">,
+    partition: number,
+    splitAmong?: number,
+  ): void {
+    const place = {
+      offset,
+      index,
+      term,
+      durableAt: null,
+      partition,
+      ...(splitAmong && { splitAmong }),
+    };
     const committed: Answer = { kind: "appended", requestId, ...place, duplicate: true };
     this.#answerAfter(requestId, { index, committed, lost: UNKNOWN });
   }

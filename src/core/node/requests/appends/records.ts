@@ -5,6 +5,7 @@ import type { Instant } from "../../../base/ids.ts";
 import { draftIn } from "../../../entries/control.ts";
 import type { Draft } from "../../../entries/entry.ts";
 import { DEFAULT_PLACE } from "../../../ports/client-requests.ts";
+import { IdleRows } from "../../../state/idle-rows.ts";
 import type { PlacedBatch } from "../../../state/state.ts";
 import type { Leadership } from "../../gate.ts";
 import type { Admission, AppendParts, AppendRequest } from "./admission.ts";
@@ -108,6 +109,26 @@ export class RecordAdmission {
     // The old leader may have removed itself.
     const { members, leftToOperator } = state.membership;
     return (members.length > 1 || leftToOperator !== undefined) && !state.knowsProducerOf(draft);
+  }
+
+  /** Answers an append whose idempotency key is in the log and within its window. False for any other. */
+  maybeTakeRepeat(now: Instant, request: AppendRequest): boolean {
+    const { requestId, draft, topic = DEFAULT_PLACE } = request;
+    const { gate, replica } = this.#parts;
+    if (draft.idempotency === undefined || gate.enter() === null) return false;
+    const { state } = replica;
+    const first = state.keys.get(draft.idempotency.keyHash);
+    const { timestamp } = this.#admission.stamped(now, draft);
+    if (first === undefined || new IdleRows(state, timestamp).isOver(first)) return false;
+    const partition = state.topics.latest(topic.name)?.partitions.indexOf(first.partition) ?? -1;
+    if (partition < 0) return false;
+    if (first.digest === draft.idempotency.digest)
+      this.#answers.duplicate(requestId, first, partition, first.partitions);
+    else {
+      const fault: Fault = { code: "idempotency-key-reused", partition, offset: first.offset };
+      this.#answers.refuseAsLeader(now, requestId, { fault, dependsOn: first.index });
+    }
+    return true;
   }
 
   /**
