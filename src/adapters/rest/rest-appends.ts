@@ -20,7 +20,9 @@ const KEY_WITH_RECORD = malformed(
 export async function serveAppend(call: RestCall, body: Buffer): Promise<Outcome> {
   const { service, caller, route, topic, query, request, response } = call;
   const isRaw = route === "POST /topics/{topic}/values";
-  const parsed = isRaw ? parseValues(body, query) : parseAppendBody(body, query.format);
+  const parsed = isRaw
+    ? parseValues(body, query)
+    : await service.slices.run(parseAppendBody(body, query.format));
   if (isFault(parsed)) return parsed;
   if (preconditionOf(request, null) !== null) return CHANGED;
   const { records, isBatch } = parsed;

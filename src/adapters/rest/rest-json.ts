@@ -1,6 +1,7 @@
 // Parses the JSON bodies of REST requests.
 
 import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
+import type { Steps } from "../../api/service/slices.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
@@ -39,13 +40,16 @@ export interface AppendBody {
   readonly isBatch: boolean;
 }
 
-/** Parses `{"record":…}` or `{"records":[…]}`. `format` applies to records that name none. */
-export function parseAppendBody(body: Buffer, format: Format): AppendBody | Fault {
+/**
+ * Parses `{"record":…}` or `{"records":[…]}`, with a step for each record and header. `format` applies
+ * to records that name none.
+ */
+export function* parseAppendBody(body: Buffer, format: Format): Steps<AppendBody | Fault> {
   const fields = parseBody(body, ["record", "records"]);
   if (isFault(fields)) return fields;
   const [one, many] = [findGiven(fields, "record"), findGiven(fields, "records")];
   if (one !== undefined && many === undefined) {
-    const record = parseRecord(one, "record", format);
+    const record = yield* parseRecord(one, "record", format);
     return isFault(record) ? record : { records: [record], isBatch: false };
   }
   const items = one === undefined && many !== undefined ? splitArray(many) : null;
@@ -55,9 +59,10 @@ export function parseAppendBody(body: Buffer, format: Format): AppendBody | Faul
   for (const item of items) {
     if (records.length === BATCH_RECORDS_MAX)
       return malformed(`records: more than ${BATCH_RECORDS_MAX}; send several requests`);
-    const record = parseRecord(item, `records[${records.length}]`, format);
+    const record = yield* parseRecord(item, `records[${records.length}]`, format);
     if (isFault(record)) return record;
     records.push(record);
+    yield 1;
     headerCount += record.headers?.length ?? 0;
     if (headerCount > APPEND_RECORDS_MAX)
       return malformed(`records: more than ${APPEND_RECORDS_MAX} headers in all`);
@@ -65,7 +70,7 @@ export function parseAppendBody(body: Buffer, format: Format): AppendBody | Faul
   return { records, isBatch: true };
 }
 
-function parseRecord(json: Buffer, path: string, usual: Format): NewRecord | Fault {
+function* parseRecord(json: Buffer, path: string, usual: Format): Steps<NewRecord | Fault> {
   const fields = parseFields(json, RECORD_FIELDS, `${path}.`);
   if (fields === null) return malformed(`${path}: expected {"value":…}`);
   if (isFault(fields)) return fields;
@@ -79,7 +84,7 @@ function parseRecord(json: Buffer, path: string, usual: Format): NewRecord | Fau
   const givenKey = findGiven(fields, "key");
   const key = givenKey && parseBytes(givenKey, `${path}.key`, keyFormat);
   if (isFault(key)) return key;
-  const headers = parseHeaders(findGiven(fields, "headers"), `${path}.headers`, keyFormat);
+  const headers = yield* parseHeaders(findGiven(fields, "headers"), `${path}.headers`, keyFormat);
   if (isFault(headers)) return headers;
   const time = findGiven(fields, "createdMs");
   const createdMs = time && parseScalar(time);
@@ -89,11 +94,11 @@ function parseRecord(json: Buffer, path: string, usual: Format): NewRecord | Fau
   return withExtras(record, content.isNull, createdMs as number | undefined);
 }
 
-function parseHeaders(
+function* parseHeaders(
   json: Buffer | undefined,
   path: string,
   format: Format,
-): readonly RecordHeader[] | Fault {
+): Steps<readonly RecordHeader[] | Fault> {
   const wrong = malformed(`${path}: expected [{"name":"…","value":"…"}]`);
   const items = json === undefined ? [] : splitArray(json);
   if (items === null) return wrong;
@@ -108,6 +113,7 @@ function parseHeaders(
     const content = parseContent(fields, path, format);
     if (isFault(content)) return content;
     headers.push({ name, value: content.value, ...(content.isNull && { isNull: true }) });
+    yield 1;
   }
   return headers;
 }

@@ -11,6 +11,8 @@ import { after, type Instant, millis } from "../../core/base/ids.ts";
 import type { Clock } from "../../core/ports/clock.ts";
 import type { Steps } from "../../core/state/steps.ts";
 
+export type { Steps };
+
 /** A slice ends by time, because the cost of a check of rights depends on the operator's model. */
 const SLICE = millis(10);
 /** The clock is read after this many items, so short lists never read it. */

@@ -61,8 +61,20 @@ export class RestCluster {
     };
     const clock = { now: () => nodes.timeline.now as Instant, wall: () => nodes.time };
     const service = new LogService(
-      { ...SERVICE_OPTIONS, ...ROOMY, anonymousSubject: "ann" } as typeof SERVICE_OPTIONS,
-      { authorizer, clock, packing: REAL_PACKING, sha256: sha256Of, telemetry },
+      {
+        ...SERVICE_OPTIONS,
+        ...ROOMY,
+        anonymousSubject: "ann",
+        sliceItemsMax: 100,
+      } as typeof SERVICE_OPTIONS,
+      {
+        authorizer,
+        clock,
+        packing: REAL_PACKING,
+        sha256: sha256Of,
+        telemetry,
+        nextTurn: setImmediate,
+      },
     );
     member.clients = service;
     service.attach(member.host);

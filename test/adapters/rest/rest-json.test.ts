@@ -5,18 +5,19 @@ import { expect, test, vi } from "vitest";
 import { isJson, splitArray, splitObject } from "../../../src/adapters/rest/json-text.ts";
 import { parseAppendBody } from "../../../src/adapters/rest/rest-json.ts";
 import { APPEND_RECORDS_MAX } from "../../../src/api/proto/cairn-append.ts";
+import { withoutPauses } from "../../../src/core/state/steps.ts";
 
-const parseHeaders = (headers: string) =>
-  parseAppendBody(Buffer.from(`{"record":{"headers":${headers}}}`), "base64");
+const parse = (text: string) => withoutPauses(parseAppendBody(Buffer.from(text), "base64"));
+const parseHeaders = (headers: string) => parse(`{"record":{"headers":${headers}}}`);
 
 test.for([
   "[".repeat(100_000) + "]".repeat(100_000),
   `[${"[],".repeat(100_000)}[]]`,
   `[${"{},".repeat(100_000)}{}]`,
 ])("countless arrays or objects are not built: %#", (headers) => {
-  using parse = vi.spyOn(JSON, "parse");
+  using spy = vi.spyOn(JSON, "parse");
   expect(parseHeaders(headers)).toMatchObject({ code: "malformed" });
-  expect(parse.mock.calls.filter(([text]) => text.length > 100)).toEqual([]);
+  expect(spy.mock.calls.filter(([text]) => text.length > 100)).toEqual([]);
 });
 
 test("a record may have the most headers, and brackets and quotes in their names", () => {
@@ -28,7 +29,7 @@ test("a record may have the most headers, and brackets and quotes in their names
 });
 
 test("a body may begin with a byte order mark", () => {
-  expect(parseAppendBody(Buffer.from('\ufeff {"record":{}}'), "text")).toHaveProperty("records");
+  expect(parse('\ufeff {"record":{}}')).toHaveProperty("records");
 });
 
 const texts = fc

@@ -1,6 +1,6 @@
 // What webhooks and shell scripts need: batches, plain bodies, JSON and text, and reads that wait.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { BATCH_RECORDS_MAX } from "../../../src/adapters/rest/rest-requests.ts";
 import { partitionOfKey } from "../../../src/core/base/partitioner.ts";
 import { RestCluster } from "./rest-cluster.ts";
@@ -58,6 +58,13 @@ describe("a batch", () => {
     expect(json.records.map(Boolean)).toEqual(isStored);
     expect([status, json.error.reason]).toEqual([409, "FENCED_OFF"]);
     expect(json.error.message).toContain(`${isStored.filter(Boolean).length} of 6 records were`);
+  });
+
+  test("is parsed in slices, between which the node works", async () => {
+    const cluster = await start();
+    using pause = vi.spyOn(cluster.service().slices, "pause");
+    const { json } = await cluster.post(RECORDS, { records: Array(1000).fill({}) });
+    expect([json.records.length, pause.mock.calls.length]).toEqual([1000, 10]);
   });
 
   test("has at least one record, and at most 10,000", async () => {

@@ -26,6 +26,7 @@ import { encodeRaft } from "../../../src/core/node/wire/raft-wire.ts";
 import { encodeSnapshot } from "../../../src/core/node/wire/snapshot-wire.ts";
 import { decodeMessage, encodeHello } from "../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
+import { withoutPauses } from "../../../src/core/state/steps.ts";
 import { DECODERS, randomMessage } from "../../api/proto/messages.ts";
 import { bytesOf, vectors } from "../../core/gossip/vectors.ts";
 import { emptyNodeOf } from "../../core/node/wire/empty-node.ts";
@@ -203,7 +204,7 @@ const TARGETS: Readonly<Record<string, Target>> = {
   },
   "a REST body": {
     read: (bytes) => [
-      parseAppendBody(Buffer.from(bytes), "json"),
+      withoutPauses(parseAppendBody(Buffer.from(bytes), "json")),
       parseConsumeBody(Buffer.from(bytes)),
     ],
     samples: [json({ record: { value: "aGVsbG8=" } }), json({ offset: 12 })],
