@@ -271,17 +271,25 @@ export function decodeAppendResponse(bytes: Uint8Array): AppendResponse | Malfor
   return reader.malformed ?? { offset, term, duplicate, ...place };
 }
 
+const MESSAGE_PIECES_MAX = 1024;
+
 /** `append` is an encoded AppendRequest. */
 export const appendOnceRequest: Codec<{
   readonly idempotencyKey: string;
-  readonly append: Uint8Array;
-}> = message("AppendOnceRequest", { idempotencyKey: text(1), append: bytesField(2) });
+  /** In pieces, since protobuf lets a message come in several, to be read as one. */
+  readonly append: readonly Uint8Array[];
+}> = message("AppendOnceRequest", {
+  idempotencyKey: text(1),
+  append: repeated(bytesField(2), MESSAGE_PIECES_MAX),
+});
 
 /** The records are views of `bytes`. */
 export function decodeAppendOnceRequest(bytes: Uint8Array): AppendOnceRequest | Malformed {
   const request = appendOnceRequest.decode(bytes);
   if (request instanceof Malformed) return request;
-  const append = decodeAppendRequest(request.append);
+  const [first, second] = request.append;
+  const isWhole = first !== undefined && second === undefined;
+  const append = decodeAppendRequest(isWhole ? first : Buffer.concat(request.append));
   return append instanceof Malformed ? append : { ...request, append };
 }
 

@@ -31,7 +31,7 @@ export async function appendOnce(
   const rpc = { ...RPC.AppendOnce, request: appendOnceRequest, response: AppendOnceResponse };
   const call = callOf(
     rpc,
-    { idempotencyKey, append },
+    { idempotencyKey, append: [append] },
     { signal, leader: true, isRepeatable: true },
   );
   let isPartlyDone = false;

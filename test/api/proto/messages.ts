@@ -40,6 +40,7 @@ export const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => unknown>> 
   "log.v1.ProduceRequest": book.decodeProduceRequest,
   "log.v1.ConsumeRequest": book.decodeConsumeRequest,
   "cairn.v1.AppendRequest": appends.decodeAppendRequest,
+  "cairn.v1.AppendOnceRequest": appends.decodeAppendOnceRequest,
   "cairn.v1.AppendResponse": appends.decodeAppendResponse,
   "cairn.v1.AppendBatchesRequest": (bytes) => {
     const request = appends.appendBatchesRequest.decode(bytes);
