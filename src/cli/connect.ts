@@ -13,7 +13,7 @@ import {
 import { readAuthorityFile, readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
 import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../client/client.ts";
 import type { CredentialsSource } from "../client/connection/credentials.ts";
-import { PROFILE_PATH, type Profile, profileFile } from "../client/profile.ts";
+import { PROFILE_PATH, type Profile, profileFile, type TlsProfile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { readText } from "../terminal/text-file.ts";
 import { type ClusterFlags, programName } from "./hints.ts";
@@ -31,15 +31,22 @@ export interface Target {
   readonly from: string;
 }
 
+/** Reads the profile when it is first needed, so that a broken one stops no other command. */
+type LazyProfile = () => Profile | null;
+
 const DEFAULT_SUBJECT = "root";
 
 export function findTarget(typed: ClusterFlags): Target {
   const file = typed.profile ?? profileFile();
   const local = file === null && typed.addr === undefined ? localAgentFlags(typed) : null;
   const flags = { ...typed, ...local };
-  const profile = file === null ? null : readProfile(file);
+  let read: Profile | null = null;
+  const profile: LazyProfile = () => {
+    if (file !== null) read ??= readProfile(file);
+    return read;
+  };
   const addresses = addressesOf(flags, profile);
-  const tls = flags.plaintext === true ? {} : { credentials: credentialsOf(flags, profile) };
+  const tls = isPlaintext(flags, profile) ? {} : { credentials: credentialsOf(flags, profile) };
   const source = local === null ? "--addr" : "the agent of CAIRN_DATA_DIR; --addr names another";
   const from = `(${flags.addr === undefined && file !== null ? shorten(file) : source})`;
   const { cluster } = flags;
@@ -50,7 +57,20 @@ export function findTarget(typed: ClusterFlags): Target {
   return { addresses, ...tls, from, ...(cluster === undefined ? {} : { cluster }) };
 }
 
-function credentialsOf(flags: ClusterFlags, profile: Profile | null): CredentialsSource {
+/** A flag that asks for TLS counts more than the profile. */
+function isPlaintext(flags: ClusterFlags, profile: LazyProfile): boolean {
+  const { plaintext, user, as, certsDir, tlsCaFile, tlsCertFile, tlsKeyFile } = flags;
+  if (plaintext === true) return true;
+  if ((user ?? as ?? certsDir ?? tlsCaFile ?? tlsCertFile ?? tlsKeyFile) !== undefined)
+    return false;
+  return "plaintext" in (profile() ?? {});
+}
+
+function withTls(profile: Profile | null): TlsProfile | null {
+  return profile === null || "plaintext" in profile ? null : profile;
+}
+
+function credentialsOf(flags: ClusterFlags, profile: LazyProfile): CredentialsSource {
   if (flags.user !== undefined) return passwordOf(flags.user, flags, profile);
   const { files, nameOf } = certificatesOf(flags, profile);
   const credentials = (): TlsPems => readTlsFiles(files, nameOf);
@@ -59,10 +79,12 @@ function credentialsOf(flags: ClusterFlags, profile: Profile | null): Credential
   return credentials;
 }
 
-function passwordOf(user: string, flags: ClusterFlags, profile: Profile | null): CredentialsSource {
+function passwordOf(user: string, flags: ClusterFlags, profile: LazyProfile): CredentialsSource {
   const { tlsCaFile, certsDir, passwordFile: file } = flags;
   const caFile =
-    tlsCaFile ?? (certsDir && certificateFiles(certsDir, AUTHORITY_BASE).cert) ?? profile?.ca;
+    tlsCaFile ??
+    (certsDir && certificateFiles(certsDir, AUTHORITY_BASE).cert) ??
+    withTls(profile())?.ca;
   if (caFile === undefined)
     throw new CommandError("--user: needs the cluster's ca.pem: set --tls-ca-file", EXIT.usage);
   const credentials = () => {
@@ -123,7 +145,7 @@ export function describeCairnError(error: CairnError, target: Target): CommandEr
 }
 
 /** The end offset of the log, read linearizably. */
-export function endOffsetOf(profile: Profile): Promise<number> {
+export function endOffsetOf(profile: TlsProfile): Promise<number> {
   const { addresses, ca, subjects, as } = profile;
   const own = subjects[as];
   if (own === undefined) throw new CommandError(`profile: no subject ${as}`);
@@ -132,9 +154,10 @@ export function endOffsetOf(profile: Profile): Promise<number> {
   return withClient(target, {}, (client) => client.checkTail());
 }
 
-function addressesOf(flags: ClusterFlags, profile: Profile | null): string[] {
+function addressesOf(flags: ClusterFlags, profile: LazyProfile): string[] {
   if (flags.addr === undefined) {
-    if (profile !== null) return Object.values(profile.addresses);
+    const named = profile()?.addresses;
+    if (named !== undefined) return Object.values(named);
     const where = `no ${PROFILE_PATH} in ${process.cwd()} or above`;
     const how = `start a cluster with \`${programName()} dev\`, or set --addr and --certs-dir`;
     throw new CommandError(`${where}: ${how}`, EXIT.usage);
@@ -152,9 +175,8 @@ interface FoundFiles {
   readonly nameOf: (part: keyof TlsFiles) => string;
 }
 
-function certificatesOf(flags: ClusterFlags, profile: Profile | null): FoundFiles {
+function certificatesOf(flags: ClusterFlags, lazy: LazyProfile): FoundFiles {
   const { tlsCaFile, tlsCertFile, tlsKeyFile, certsDir } = flags;
-  const subject = flags.as ?? profile?.as ?? DEFAULT_SUBJECT;
   if (tlsCaFile !== undefined && tlsCertFile !== undefined && tlsKeyFile !== undefined) {
     const files = { ca: tlsCaFile, cert: tlsCertFile, key: tlsKeyFile };
     return { files, nameOf: (part) => `--tls-${part}-file` };
@@ -163,11 +185,13 @@ function certificatesOf(flags: ClusterFlags, profile: Profile | null): FoundFile
     const all = "--tls-ca-file, --tls-cert-file and --tls-key-file";
     throw new CommandError(`${all} must be set together`, EXIT.usage);
   }
+  const subject = flags.as ?? withTls(lazy())?.as ?? DEFAULT_SUBJECT;
   if (certsDir !== undefined) {
     const own = certificateFiles(certsDir, clientBase(subject));
     const ca = certificateFiles(certsDir, AUTHORITY_BASE).cert;
     return { files: { ...own, ca }, nameOf: () => "--certs-dir" };
   }
+  const profile = withTls(lazy());
   if (profile === null) {
     const how = "set --certs-dir, or --tls-ca-file, --tls-cert-file and --tls-key-file";
     const lines = [`no certificates: ${how}`, "for an agent without TLS, set --plaintext"];
@@ -185,6 +209,7 @@ function certificatesOf(flags: ClusterFlags, profile: Profile | null): FoundFile
 }
 
 function shorten(file: string): string {
+  if (!path.isAbsolute(file)) return file;
   const relative = path.relative(process.cwd(), file);
   return relative.startsWith(path.join("..", "..", "..")) ? file : relative;
 }

@@ -41,7 +41,7 @@ export interface ResetFlags extends OutputFlags, ConfirmFlags, PlaceFlags {
 export async function runGroupReset(name: string, flags: ResetFlags): Promise<void> {
   const { topic } = flags;
   if (topic === undefined) throw new CommandError("name a topic with --topic", EXIT.usage);
-  const place = placeOf(flags.to, Date.now());
+  const place = placeOf(flags.to, Date.now(), "--to");
   const { partition } = placeFlagsOf(flags);
   const only = partition === undefined ? {} : { partition };
   const where = partition === undefined ? topic : `${topic}/${partition}`;

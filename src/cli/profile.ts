@@ -4,7 +4,7 @@
 import path from "node:path";
 import { makeDirectory, replaceFiles } from "../adapters/disk/durable-files.ts";
 import { CairnError } from "../client/errors.ts";
-import { type Profile, readProfile as readAsClient } from "../client/profile.ts";
+import { type Profile, readProfile as readAsClient, type TlsProfile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 
 export function readProfile(file: string): Profile {
@@ -17,7 +17,7 @@ export function readProfile(file: string): Profile {
 }
 
 /** Writes a profile atomically, next to its certificates. */
-export async function writeProfile(file: string, profile: Profile): Promise<void> {
+export async function writeProfile(file: string, profile: TlsProfile): Promise<void> {
   const folder = path.dirname(path.resolve(file));
   const relative = (name: string) => path.relative(folder, name);
   const subjects = Object.entries(profile.subjects).map(([subject, { cert, key }]) => {

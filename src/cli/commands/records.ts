@@ -68,17 +68,22 @@ export function addConsume(root: Command): void {
       .option("-t, --topic <NAME>", "read this topic, all partitions at once [default]")
       .option("-p, --partition <N>", "only this partition of the topic, from 0")
       .option("--from <PLACE>", "an offset, a time, an age (10m) or `end` [begin]")
-      .option("--count <N>", "stop after N records; wait until there are so many")
+      .addOption(
+        new Option("--until <PLACE>", "stop before an offset, a time, an age or `end`").conflicts(
+          "follow",
+        ),
+      )
+      .option("--count <N>", "at most N records; without --until, wait for N")
       .option("-f, --follow", "wait for new records until Ctrl-C")
       .addOption(
-        new Option("-g, --group <NAME>", "follow as a member of this group, and commit").conflicts([
+        new Option("-g, --group <NAME>", "continue where this group stands, and commit").conflicts([
           "from",
           "partition",
         ]),
       ),
   )
     .notes(`Example:
-  cairn consume --from 0 --count 100 | diff - access.log`)
+  cairn consume --topic orders --group export --until end --json > new.jsonl`)
     .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
 }
 

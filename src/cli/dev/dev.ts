@@ -76,8 +76,9 @@ export async function runDev(flags: DevFlags, mainFile: string): Promise<void> {
 /** The folder of `cairn init` has production's profile in the same place. */
 function refuseForeignProfile(file: string): void {
   const hasSecrets = existsSync(path.join(file, "../../certs/ca.pem"));
-  if (!hasSecrets || !existsSync(file) || readProfile(file).ca.startsWith(path.dirname(file)))
-    return;
+  if (!hasSecrets || !existsSync(file)) return;
+  const profile = readProfile(file);
+  if ("ca" in profile && profile.ca.startsWith(path.dirname(file))) return;
   throw new CommandError(`${file} belongs to another cluster: use another --dir`, EXIT.usage);
 }
 

@@ -14,7 +14,7 @@ import {
   clientBase,
 } from "../../agent/security/certificate-files.ts";
 import { readCertificates } from "../../client/connection/pem-certificates.ts";
-import type { Profile } from "../../client/profile.ts";
+import type { TlsProfile } from "../../client/profile.ts";
 import type { SettingChanges } from "../../core/entries/cluster-settings.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import {
@@ -100,7 +100,7 @@ export class LocalCluster {
     return this.#member(name).child?.pid ?? null;
   }
 
-  profile(): Profile {
+  profile(): TlsProfile {
     const certificates = certificateFolder(this.#options.folder);
     const addresses = [...this.#members.values()].map(({ name, address }) => [name, address]);
     const subjects = LOCAL_SUBJECTS.map((subject) => {

@@ -193,13 +193,14 @@ async function writeBackupSecrets(config: Configuration): Promise<string[]> {
 /** False if the profile has the addresses of all nodes already. */
 async function updateProfile(before: Profile | null, nodes: readonly Node[]): Promise<boolean> {
   const addresses = Object.fromEntries(nodes.map(({ name, address }) => [name, address]));
-  if (nodes.every(({ name, address }) => before?.addresses[name] === address)) return false;
+  const own = before !== null && "ca" in before ? before : null;
+  if (nodes.every(({ name, address }) => own?.addresses[name] === address)) return false;
   const ca = certificateFiles(CERTS_DIR, AUTHORITY_BASE).cert;
   const subjects = { [ROOT]: certificateFiles(CERTS_DIR, clientBase(ROOT)) };
-  const profile = { ca, subjects, as: ROOT, ...before };
+  const profile = { ca, subjects, as: ROOT, ...own };
   await writeProfile(PROFILE_PATH, {
     ...profile,
-    addresses: { ...before?.addresses, ...addresses },
+    addresses: { ...own?.addresses, ...addresses },
   });
   return true;
 }

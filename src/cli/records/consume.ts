@@ -2,7 +2,6 @@
 
 import { fstatSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-
 import { stopperOf } from "../../client/abort-signals.ts";
 import {
   type CairnClient,
@@ -20,13 +19,17 @@ import { type Place, placeOf } from "../../terminal/notation/place.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, type PlaceFlags, placeFlagsOf, wholeNumber } from "../hints.ts";
+import { GroupExport } from "./group-export.ts";
 import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
+import { earliestAppend, parseUntil, select, skipsRecords, type Until } from "./selection.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
   /** See `placeOf`. Absent: the first record. */
   readonly from?: string;
   /** The number of last records to read, instead of `from`. */
   readonly last?: string;
+  /** See `parseUntil`. */
+  readonly until?: string;
   readonly count?: string;
   readonly follow?: boolean;
   readonly group?: string;
@@ -41,38 +44,43 @@ const LEAVE_MS = 10;
 
 export async function runConsume(flags: ConsumeFlags): Promise<void> {
   const last = flags.last === undefined ? null : wholeNumber("--last", flags.last);
-  const place = placeOf(flags.from, Date.now());
+  const nowMs = Date.now();
+  const place = placeOf(flags.from, nowMs);
+  const until = flags.until === undefined ? null : parseUntil(flags.until, place, nowMs);
   const count = flags.count === undefined ? null : wholeNumber("--count", flags.count);
   const { topic, partition } = placeFlagsOf(flags);
   const format = formatterOf(flags);
   const target = findTarget(flags);
   await checkReachable(target);
   const interrupted = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
+  // Ctrl-C is the normal end of --follow. Otherwise the output is incomplete.
+  let isComplete =
+    (flags.follow === true || flags.group !== undefined) && count === null && until === null;
   await withClient(target, {}, async (client) => {
     const { signal } = interrupted;
     try {
-      if (flags.group !== undefined) {
-        return await copyAsMember(
-          client.group(flags.group),
-          topic ?? DEFAULT_TOPIC,
-          count,
+      const { group, follow = false } = flags;
+      const name = topic ?? DEFAULT_TOPIC;
+      if (group !== undefined && until === null)
+        await copyAsMember(client.group(group), name, count, format, signal);
+      else if (group !== undefined && until !== null) {
+        await copyNew(
+          await GroupExport.begin(client, group, name, signal),
+          name,
+          { until, count },
           format,
           signal,
         );
+        // A script would drop the output after a failure, although the group has moved on.
+        isComplete = true;
+      } else {
+        const wanted = { place, until, last, count, follow, partition };
+        await copy(await findSpan(client, topic, wanted, signal), format, signal, { follow });
       }
-      const follow = flags.follow === true;
-      const wanted = { place, last, count, follow, partition };
-      const span =
-        topic === undefined
-          ? await spanOf(client, wanted, signal)
-          : await topicSpanOf(client, topic, wanted, signal);
-      await copy(span, format, signal, follow);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
   });
-  // Ctrl-C is the normal end of --follow. Otherwise the output is incomplete.
-  const isComplete = (flags.follow === true || flags.group !== undefined) && count === null;
   if (interrupted.signal.aborted && !isComplete) process.exitCode = EXIT.interrupted;
 }
 
@@ -90,6 +98,7 @@ async function checkReachable(target: Target): Promise<void> {
 
 interface Wanted {
   readonly place: Place;
+  readonly until: Until | null;
   /** Instead of `place`: the number of last records. */
   readonly last: number | null;
   readonly count: number | null;
@@ -108,6 +117,52 @@ interface Span {
   readonly from: number | undefined;
 }
 
+/** How the cluster is asked for what is wanted. */
+interface Asked extends Omit<Wanted, "follow"> {
+  /** Whether the read waits for new records. */
+  readonly isOpen: boolean;
+}
+
+async function findSpan(
+  client: CairnClient,
+  topic: string | undefined,
+  { follow, ...wanted }: Wanted,
+  signal: AbortSignal,
+): Promise<Span> {
+  const { place, until, count } = wanted;
+  const skips = skipsRecords(place, until);
+  const asked = {
+    ...wanted,
+    place: place instanceof Date ? earliestAppend(place) : place,
+    count: skips ? null : count,
+    isOpen: until === null && (follow || count !== null),
+  };
+  const span =
+    topic === undefined
+      ? await spanOf(client, asked, signal)
+      : await topicSpanOf(client, topic, asked, signal);
+  // PERF: a generator in between slows a plain read.
+  if (!skips && typeof until !== "number") return span;
+  return {
+    read: (rest) => select(span.read(rest), place, until, count),
+    recordsFrom: () => null,
+    from: span.from,
+  };
+}
+
+/** Refuses an offset for several partitions. */
+function checkOffsetFlag(
+  flag: string,
+  place: Place | null,
+  topic: string,
+  partitions: number,
+  remedy: string,
+): void {
+  if (typeof place !== "number" || partitions === 1) return;
+  const what = `${flag}: ${topic} has ${partitions} partitions, each with its own offsets`;
+  throw new CommandError(`${what}: ${remedy}`, EXIT.usage);
+}
+
 /** The offset of the first of the last `last` records, or the start of the log. */
 async function startOfLast(
   client: CairnClient,
@@ -121,11 +176,10 @@ async function startOfLast(
 
 async function spanOf(
   client: CairnClient,
-  { place: given, last, count, follow }: Wanted,
+  { place: given, last, count, isOpen }: Asked,
   signal: AbortSignal,
 ): Promise<Span> {
   const place = last === null ? given : await startOfLast(client, last, signal);
-  const isOpen = follow || count !== null;
   const limit = count === null ? {} : { limit: count };
   // Without an end offset the read needs no leader, only a member that answers.
   const end = isOpen && place !== "end" ? null : await client.checkTail({ signal });
@@ -147,16 +201,14 @@ async function spanOf(
 async function topicSpanOf(
   client: CairnClient,
   name: string,
-  { place, last, count, follow, partition }: Wanted,
+  { place, until, last, count, isOpen, partition }: Asked,
   signal: AbortSignal,
 ): Promise<Span> {
   const topic = await client.describeTopic(name, { signal });
   const { partitions } = topic;
-  if (typeof place === "number" && partition === undefined && partitions.length > 1) {
-    const what = `--from: ${name} has ${partitions.length} partitions, each with its own offsets`;
-    throw new CommandError(`${what}: choose one with --partition`, EXIT.usage);
-  }
-  const isOpen = follow || count !== null;
+  const readCount = partition === undefined ? partitions.length : 1;
+  checkOffsetFlag("--from", place, name, readCount, "choose one with --partition");
+  checkOffsetFlag("--until", until, name, readCount, "choose one with --partition");
   const only = partition === undefined ? {} : { partition };
   const starts =
     last === null
@@ -182,12 +234,12 @@ async function copy(
   { read, recordsFrom, from }: Span,
   format: Formatter,
   interrupted: AbortSignal,
-  follow: boolean,
+  { follow = false, awaitsReader = false },
 ): Promise<void> {
   const output = new Output();
   let progress: Progress | null = null;
   const rate = new Rate();
-  const chunk = new Chunk(output);
+  const chunk = new Chunk(output, awaitsReader);
   const beyond = new AbortController();
   const signal = AbortSignal.any([interrupted, output.closed, beyond.signal]);
   const onBeyondEnd = ({ endOffset }: LogBounds) => {
@@ -210,23 +262,37 @@ async function copy(
         progress?.update(done, `${grouped(done)} records, ${grouped(rate.of(done))}/s`);
       }
     }
-    await chunk.write();
+    await chunk.end(awaitsReader ? FIRST_LEAVE_MS : 0);
   } catch (error) {
     output.closed.throwIfAborted();
     beyond.signal.throwIfAborted();
     // If interrupted, writes the records that have arrived.
-    await chunk.write();
+    await chunk.end(0);
     throw error;
   } finally {
     progress?.stop();
   }
-  await output.flush();
 }
 
-/**
- * Commits a batch once it has been written. A pipe takes more than a reader such as `head` wants, and
- * only a later write shows that the reader has gone. So the last byte of a batch follows after a pause.
- */
+/** Commits once, after the last record. A script that drops the output of a failed run loses nothing. */
+async function copyNew(
+  from: GroupExport,
+  topic: string,
+  { until, count }: { readonly until: Until; readonly count: number | null },
+  format: Formatter,
+  interrupted: AbortSignal,
+): Promise<void> {
+  checkOffsetFlag("--until", until, topic, from.partitionCount, "give a time or `end`");
+  const span: Span = {
+    read: ({ signal = interrupted }) => from.read(until, count, { signal }),
+    recordsFrom: () => null,
+    from: undefined,
+  };
+  await copy(span, format, interrupted, { awaitsReader: isPipe(process.stdout.fd) });
+  await from.commit();
+}
+
+/** Commits a batch once it has been written. */
 async function copyAsMember(
   group: ConsumerGroup,
   topic: string,
@@ -246,12 +312,7 @@ async function copyAsMember(
   try {
     for await (const { records } of group.consume([topic], { signal, ...size })) {
       for (const record of records) format(record, chunk);
-      const bytes = chunk.take();
-      await output.write(bytes.subarray(0, -1));
-      await output.flush();
-      if (mayLeave) await sleep(done === 0 ? FIRST_LEAVE_MS : LEAVE_MS);
-      await output.write(bytes.subarray(-1));
-      await output.flush();
+      await chunk.end(!mayLeave ? 0 : done === 0 ? FIRST_LEAVE_MS : LEAVE_MS);
       done += records.length;
       if (done === count) enough.abort();
     }
@@ -268,11 +329,14 @@ function isPipe(fd: number): boolean {
 /** Collects pieces for standard output. */
 class Chunk {
   readonly #output: Output;
+  /** Whether `write` keeps the last byte for `end`. */
+  readonly #keepsLast: boolean;
   #pieces: Uint8Array[] = [];
   #bytes = 0;
   #isScheduled = false;
 
-  constructor(output: Output) {
+  constructor(output: Output, keepsLast = false) {
+    this.#keepsLast = keepsLast;
     this.#output = output;
   }
 
@@ -286,16 +350,27 @@ class Chunk {
     this.#bytes += piece.length;
   }
 
-  /** Returns the joined pieces, and forgets them. */
-  take(): Buffer {
+  async write(keepsLast = this.#keepsLast): Promise<void> {
     const joined = Buffer.concat(this.#pieces);
+    const length = keepsLast ? Math.max(0, joined.length - 1) : joined.length;
     this.#pieces = [];
     this.#bytes = 0;
-    return joined;
+    this.add(joined.subarray(length));
+    if (length > 0) await this.#output.write(joined.subarray(0, length));
   }
 
-  async write(): Promise<void> {
-    if (this.#bytes > 0) await this.#output.write(this.take());
+  /**
+   * Resolves when the system has taken all. A pipe takes more than a reader such as `head` wants, and
+   * only a later write shows that the reader has gone. So the last byte can follow after a pause.
+   */
+  async end(pauseMs: number): Promise<void> {
+    if (pauseMs > 0 && this.#bytes > 0) {
+      await this.write(true);
+      await this.#output.flush();
+      await sleep(pauseMs);
+    }
+    await this.write(false);
+    await this.#output.flush();
   }
 
   /** Writes in the next round of the event loop, with all that arrives in this one. */

@@ -2,13 +2,13 @@
 
 import { CommandError, EXIT } from "../exit.ts";
 
-/** Where to start: an offset, a time by the log's clock, or an end of the log. */
+/** Where to start or stop: an offset, a time, or an end of the log. */
 export type Place = number | Date | "begin" | "end";
 
 const AGO_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
 /** Throws a CommandError for an invalid place. */
-export function placeOf(text: string | undefined, nowMs: number): Place {
+export function placeOf(text: string | undefined, nowMs: number, flag = "--from"): Place {
   if (text === undefined || text === "begin" || text === "earliest") return "begin";
   if (text === "end" || text === "latest") return "end";
   const offset = Number(text);
@@ -20,5 +20,5 @@ export function placeOf(text: string | undefined, nowMs: number): Place {
   const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
   if (!Number.isNaN(timeMs)) return new Date(timeMs);
   const known = "an offset, `begin`, `end`, a time (2026-01-31T12:00Z) or how long ago (10m)";
-  throw new CommandError(`--from: expected ${known}, got "${text}"`, EXIT.usage);
+  throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }

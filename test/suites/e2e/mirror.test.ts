@@ -3,9 +3,9 @@
 
 import path from "node:path";
 import { beforeAll, expect, test } from "vitest";
-
 import { endOffsetOf } from "../../../src/cli/connect.ts";
 import { readProfile } from "../../../src/cli/profile.ts";
+import type { TlsProfile } from "../../../src/client/profile.ts";
 import { cairn, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();
@@ -29,7 +29,7 @@ beforeAll(async () => {
 }, 120_000);
 
 test("a mirror that is killed repeatedly copies every record once, in order", async () => {
-  const target = readProfile(profileOf(folders.target));
+  const target = readProfile(profileOf(folders.target)) as TlsProfile;
   for (let round = 0; round < 3; round++) {
     const input = text(round * ROUND, (round + 1) * ROUND);
     expect(await cairn(["produce"], { cwd: folders.source, input })).toMatchObject({ code: 0 });

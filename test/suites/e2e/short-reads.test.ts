@@ -98,10 +98,10 @@ test("a program that dwells on a record is not taken for a silent server", async
   expect([count, duplex.mock.calls.length]).toEqual([1000, 1]);
 }, 120_000);
 
-test("large appends that are refused keep their connection", async () => {
+test("a hundred large appends that are refused keep their connection", async () => {
   const { client, sockets, before } = await watchedClient();
   const value = Buffer.alloc(8 * 1024 * 1024);
-  for (let nth = 0; nth < 20; nth++) {
+  for (let nth = 0; nth < 100; nth++) {
     const refused = client.topic("empty").append([{ value }]);
     await expect(refused).rejects.toMatchObject({ isOutcomeUnknown: false });
   }

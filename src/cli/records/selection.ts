@@ -1,0 +1,54 @@
+// Selects what `cairn consume` prints by the offsets and times of the records themselves. The cluster
+// finds records only by the time of their append.
+
+import type { ReadRecord } from "../../client/client.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { type Place, placeOf } from "../../terminal/notation/place.ts";
+
+/** A record's time may be this much after its append. Kafka's producers are refused beyond it, by default. */
+const AHEAD_MS_MAX = 3_600_000;
+
+/** The first place that is not printed. */
+export type Until = Exclude<Place, "begin">;
+
+export function parseUntil(text: string, from: Place, nowMs: number): Until {
+  const until = placeOf(text, nowMs, "--until");
+  const areAlike = typeof from === typeof until && typeof until !== "string";
+  if (until === "begin" || (areAlike && until < from))
+    throw new CommandError(`--until: ${text} is before the first record to read`, EXIT.usage);
+  return until;
+}
+
+/** The earliest append of a record whose own time is `time` or later. */
+export function earliestAppend(time: Date): Date {
+  return new Date(Math.max(0, time.getTime() - AHEAD_MS_MAX));
+}
+
+export function isBefore({ offset, timestampMs }: ReadRecord, until: Until | null): boolean {
+  if (typeof until === "number") return offset < until;
+  return !(until instanceof Date) || timestampMs < until.getTime();
+}
+
+/** Whether `select` may leave out a record and go on. */
+export function skipsRecords(from: Place, until: Until | null): boolean {
+  return from instanceof Date || until instanceof Date;
+}
+
+/** At most `count` records from `from` to `until`. Times may be in any order, so no time ends the read. */
+export async function* select<Item extends ReadRecord>(
+  records: AsyncIterable<Item>,
+  from: Place,
+  until: Until | null,
+  count: number | null,
+): AsyncGenerator<Item, void, undefined> {
+  let left = count ?? Infinity;
+  if (left === 0) return;
+  for await (const record of records) {
+    if (!isBefore(record, until)) {
+      if (typeof until === "number") return;
+    } else if (!(from instanceof Date) || record.timestampMs >= from.getTime()) {
+      yield record;
+      if (--left === 0) return;
+    }
+  }
+}
