@@ -2,9 +2,11 @@
 
 import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import type { LogIndex, Offset } from "../../../src/core/base/ids.ts";
+import type { LogIndex, Offset, PartitionId } from "../../../src/core/base/ids.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import { History } from "../../../src/core/state/history.ts";
 import { type OpenRange, OpenRanges } from "../../../src/core/state/transactions/open-ranges.ts";
+import { TransactionRanges } from "../../../src/core/state/transactions/ranges.ts";
 
 function nextEntry(history: History) {
   history.begin((history.end + 1) as LogIndex);
@@ -39,6 +41,31 @@ test("after any changes and truncations, each entry has its open transactions in
       }
     }),
   );
+});
+
+test("aborted ranges share one array, and a truncation or an open commit hides the newest", () => {
+  const history = new History();
+  const ranges = new TransactionRanges(history, []);
+  const id = 1 as PartitionId;
+  const abort = (first: number) => {
+    ranges.open(id, { producerId: 7, firstOffset: first as Offset, index: nextEntry(history) });
+    ranges.close(id, 7, (first + 1) as Offset);
+  };
+  const isAborted = (offset: number) => {
+    const head = { transaction: "records", producerId: 7, partition: { id, offset } };
+    return ranges.abortedRangeOf(head as EntryHead) !== null;
+  };
+  const record = vi.spyOn(history, "record");
+  for (const first of [0, 2, 4]) abort(first);
+  const arrays = record.mock.calls.flatMap(([, value]) => Object(value).shared?.length ?? []);
+  expect(arrays).toEqual([3, 3, 3]);
+  history.commit(2 as LogIndex);
+  expect([0, 2, 4].map(isAborted)).toEqual([true, true, false]);
+  history.truncate(3 as LogIndex);
+  abort(6);
+  history.commit(history.end);
+  expect([2, 4, 6].map(isAborted)).toEqual([true, false, true]);
+  expect(ranges.abortedIn(id).map(({ firstOffset }) => firstOffset)).toEqual([0, 2, 6]);
 });
 
 test("a change leaves three small values in the history, however many transactions are open", () => {

@@ -21,6 +21,7 @@ import type { EntryHead, PartitionSpan } from "../../entries/entry.ts";
 import type { AbortedRange } from "../../entries/transactions.ts";
 import { assertFits } from "../contradiction.ts";
 import { type History, Versioned, VersionedMap } from "../history.ts";
+import { ROW_BYTES } from "../row-bytes.ts";
 import type { Partition } from "../topic.ts";
 import { type OpenRange, OpenRanges } from "./open-ranges.ts";
 
@@ -44,8 +45,19 @@ export interface PartitionRanges {
 interface Stored extends Omit<PartitionRanges, "open" | "aborted"> {
   readonly open: OpenRanges;
   /** By producer. The ranges of one producer ascend and do not overlap. */
-  readonly aborted: VersionedMap<number, readonly DecidedRange[]>;
+  readonly aborted: VersionedMap<number, OwnRanges>;
 }
+
+/**
+ * The first `length` items of `shared`. PERF: later versions add theirs to the same array. With a copy
+ * for each, a producer that aborts in a loop would cost the square of its aborts, in time and in history.
+ */
+interface OwnRanges {
+  readonly shared: DecidedRange[];
+  readonly length: number;
+}
+
+const NO_RANGES: OwnRanges = { shared: [], length: 0 };
 
 export class TransactionRanges {
   readonly #history: History;
@@ -59,12 +71,9 @@ export class TransactionRanges {
     this.#partitions = new VersionedMap(history);
     this.#abortedCount = new Versioned(history, 0);
     for (const each of ranges) {
-      const aborted = new VersionedMap<number, DecidedRange[]>(history);
-      for (const range of each.aborted) {
-        const own = aborted.get(range.producerId) ?? [];
-        own.push(range);
-        aborted.set(range.producerId, own);
-      }
+      const aborted: Stored["aborted"] = new VersionedMap(history);
+      for (const range of each.aborted)
+        aborted.set(range.producerId, withRange(aborted.get(range.producerId), range));
       const open = new OpenRanges(history);
       for (const range of each.open) open.add(range);
       this.#partitions.set(each.partition, { ...each, open, aborted });
@@ -100,13 +109,15 @@ export class TransactionRanges {
   /** For an entry before the stable offset that is not trimmed. Null proves nothing if `isListed`. */
   abortedRangeOf({ transaction, partition, producerId }: EntryHead): AbortedRange | null {
     if (transaction !== "records" || partition === undefined) return null;
-    const ranges = this.#partitions.committed(partition.id)?.aborted.committed(producerId) ?? [];
-    return findRange(ranges, producerId, partition.offset);
+    const own = this.#partitions.committed(partition.id)?.aborted.committed(producerId);
+    const { shared, length } = own ?? NO_RANGES;
+    const isAfterAll = partition.offset >= (shared[length - 1]?.endOffset ?? 0);
+    return isAfterAll ? null : findRange(shared, producerId, partition.offset);
   }
 
   /** Unsorted. */
   abortedIn(id: PartitionId): readonly DecidedRange[] {
-    return this.#partitions.committed(id)?.aborted.committedValues.flat() ?? [];
+    return this.#partitions.committed(id)?.aborted.committedValues.flatMap(toList) ?? [];
   }
 
   // ---- for the leader: with everything in the log ----
@@ -114,6 +125,11 @@ export class TransactionRanges {
   /** Of all partitions. */
   get abortedCount(): number {
     return this.#abortedCount.latest;
+  }
+
+  get bytes(): number {
+    const { transactionalPartition, abortedRange } = ROW_BYTES;
+    return this.#partitions.size * transactionalPartition + this.abortedCount * abortedRange;
   }
 
   get abortedCounts(): [PartitionId, number][] {
@@ -146,7 +162,7 @@ export class TransactionRanges {
     const stored = this.#partitions.get(id);
     if (stored === undefined) return null;
     const { offset, endMax } = unlistedOf(stored, bounds);
-    const all = endMax > offset ? stored.aborted.values() : [];
+    const all = endMax > offset ? stored.aborted.values().map(toList) : [];
     if (!all.some((own) => endingBy(own, endMax) > endingBy(own, offset))) return null;
     const beginning = (before: number) =>
       all.reduce((sum, own) => sum + beginningBefore(own, before), 0);
@@ -181,10 +197,11 @@ export class TransactionRanges {
     if (stored === undefined || own === null || abortedTo === null) return;
     const { firstOffset } = own;
     const range = { producerId, firstOffset, endOffset: abortedTo, index: this.#history.end };
-    const earlier = stored.aborted.get(producerId) ?? [];
-    const isInOrder = (earlier.at(-1)?.endOffset ?? 0) <= firstOffset && firstOffset <= abortedTo;
+    const earlier = stored.aborted.get(producerId);
+    const earlierEnd = earlier?.shared[earlier.length - 1]?.endOffset ?? 0;
+    const isInOrder = earlierEnd <= firstOffset && firstOffset <= abortedTo;
     assert(isInOrder, "the aborted ranges of a producer ascend", id, firstOffset, abortedTo);
-    stored.aborted.set(producerId, earlier.concat(range));
+    stored.aborted.set(producerId, withRange(earlier, range));
     this.#count(1);
   }
 
@@ -207,11 +224,12 @@ export class TransactionRanges {
   /** Removes the ranges that end after `from`, and not after `to`. */
   #forget(id: PartitionId, from: number, to: number): void {
     const aborted = this.#partitions.get(id)?.aborted;
-    for (const ranges of aborted?.values() ?? []) {
+    for (const ranges of aborted?.values().map(toList) ?? []) {
       const [first, end] = [endingBy(ranges, from), endingBy(ranges, to)];
       if (first >= end) continue;
       const kept = ranges.toSpliced(first, end - first);
-      aborted?.set((ranges[0] as AbortedRange).producerId, kept.length > 0 ? kept : undefined);
+      const own = kept.length > 0 ? { shared: kept, length: kept.length } : undefined;
+      aborted?.set((ranges[0] as AbortedRange).producerId, own);
       this.#count(kept.length - ranges.length);
     }
   }
@@ -229,11 +247,23 @@ export class TransactionRanges {
   checkpointed(index: LogIndex): PartitionRanges[] {
     const partitions = this.#partitions.values(index).sort((a, b) => a.partition - b.partition);
     return partitions.map((stored) => {
-      const aborted = stored.aborted.values(index).flat();
+      const aborted = stored.aborted.values(index).flatMap(toList);
       aborted.sort((a, b) => a.producerId - b.producerId);
       return { ...stored, open: stored.open.all(index), aborted };
     });
   }
+}
+
+/** Valid until the next change. */
+function toList({ shared, length }: OwnRanges): DecidedRange[] {
+  return length === shared.length ? shared : shared.slice(0, length);
+}
+
+function withRange(own: OwnRanges | undefined, range: DecidedRange): OwnRanges {
+  if (own === undefined) return { shared: [range], length: 1 };
+  // After a truncation, the array still has the ranges of the entries that are gone.
+  const shared = toList(own);
+  return { shared, length: shared.push(range) };
 }
 
 /** How many of one producer's ranges end at or before `offset`. */
