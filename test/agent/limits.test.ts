@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { DEFAULT_LIMITS } from "../../src/agent/config/limits.ts";
+import { DEFAULT_LIMITS as STANDARDS } from "../../src/agent/config/limits.ts";
 import {
   limitsWithin,
   memoryShortfall,
@@ -21,6 +21,7 @@ import { MessageLimits } from "../../src/api/service/appends/message-limits.ts";
 import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 
+const DEFAULT_LIMITS = { ...STANDARDS, "table-bytes": expect.any(Number) };
 const folder = temporaryFolder();
 const load = (flags: Record<string, unknown>) =>
   loadAgentConfig({ "node-name": "n1", bootstrap: true, "memory-bytes": 2 ** 32, ...flags }, {});
@@ -172,5 +173,20 @@ describe("memory", () => {
     expect(memoryShortfall(shares, limitsWithin(shares, given, MIB), pod(mib), true)).toEqual(
       doubt,
     );
+  });
+});
+
+test("tables, connections and the entries after a checkpoint follow the memory", () => {
+  const host = { bytes: 2 ** 36, heapBytes: 2 ** 32 };
+  const within = (bytes: number, given = {}) => limitsWithin(shareMemory(bytes, host), given, 1);
+  expect(within(256e6)).toMatchObject({ "table-bytes": 42_666_666, connections: 976 });
+  expect(within(2 ** 30).connections).toBe(STANDARDS.connections);
+  // The tables are in the heap, however much memory there is beside it.
+  expect(within(2 ** 35)["table-bytes"]).toBe(Math.floor(2 ** 32 / 3));
+  expect(within(256e6, { "table-bytes": 2 ** 30 })["table-bytes"]).toBe(2 ** 30);
+  expect(nodeOptionsOf(load({ "memory-bytes": 256e6 }))).toMatchObject({
+    tableBytesMax: 42_666_666,
+    indexEntriesMax: 31_250,
+    logSizes: { restEntriesMax: 31_250 },
   });
 });

@@ -56,17 +56,25 @@ test.each<[string | undefined, Draft[]]>([
   ["has room", [INIT, at(DAY, { kind: "transaction", change: { kind: "expire", id: "a" } })]],
   ["has room", [INIT, ...expireAfterGaps(63)]],
   [undefined, [INIT, ...expireAfterGaps(64)]],
-])("finds: %s", (wrong, drafts) => {
+])("finds: %s", (wrong, drafts) => expectFinding(wrong, drafts, false));
+
+test.each<[string | undefined, Draft[]]>([
+  [undefined, [batch(KAFKA), forget(6 * MINUTE, KAFKA)]],
+  ["may retry", [batch(KAFKA), forget(MINUTE, KAFKA)]],
+  ["have room", [COMMIT, ...WEEK, at(8 * DAY, EXPIRE)]],
+])("finds if a voter lacks memory: %s", (wrong, drafts) => expectFinding(wrong, drafts, true));
+
+function expectFinding(wrong: string | undefined, drafts: Draft[], lacksMemory: boolean) {
   let end = LOG_START;
   const log = [at(1, { kind: "feature-level", level: 3 }), ...drafts].map((draft, nth) => {
     const head = headOf(draft, (nth + 1) as LogIndex, 1 as Term, end);
     end = pointAfter(head);
     return head;
   });
-  const found = checkExpiries(log, 10);
+  const found = checkExpiries(log, 10, lacksMemory);
   expect(found?.facts[1]).toEqual(wrong && expect.stringContaining(wrong));
   if (found !== null) expect(found.property).toBe("living-stay");
-});
+}
 
 test("only a restore may forget an id at once, and not the leader after it", () => {
   const recovered: Draft = { ...clockDraft(1 as WallMs), kind: "recovered" };

@@ -846,6 +846,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "visitors-fill-tiny-tables": (_, { marks }) => {
     expect(marks["limit-near"]).toBeGreaterThan(2);
   },
+  "visitors-fill-a-small-voter": (_, { marks }) => {
+    expect(marks["limit-near"]).toBeGreaterThan(0);
+  },
   "owner-asks-a-deposed-leader": ({ library }, { counts }) => {
     expect(counts.leaders).toBeGreaterThan(1);
     expect(library.faults).toContain("not-leader");

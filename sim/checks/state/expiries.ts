@@ -36,15 +36,23 @@ export class Expiries extends Checker {
 
   atEnd(): void {
     const { committed, state } = this.#truth;
-    const { producersMax } = this.stage.plan.options;
-    if (state.isDefined) this.report(checkExpiries(committed.heads, producersMax));
+    const { producersMax, tableBytes } = this.stage.plan.options;
+    const lacksMemory = tableBytes !== undefined;
+    if (state.isDefined) this.report(checkExpiries(committed.heads, producersMax, lacksMemory));
   }
 }
 
-/** The first violation, or null. `log` begins at index 1. */
-export function checkExpiries(log: readonly EntryHead[], producersMax: number): Finding | null {
+/**
+ * The first violation, or null. `log` begins at index 1. If a voter `lacksMemory`, idle producers and
+ * ids may go from a table that has room, but offsets may not.
+ */
+export function checkExpiries(
+  log: readonly EntryHead[],
+  producersMax: number,
+  lacksMemory = false,
+): Finding | null {
   if (!log.some(isExpiry)) return null;
-  const model = new IdleModel(producersMax);
+  const model = new IdleModel(producersMax, lacksMemory);
   for (const head of log) {
     const wrong = model.apply(head);
     if (wrong !== null) return violated("living-stay", printOf(head), wrong);
@@ -62,6 +70,7 @@ const GAPS_MAX = 64;
 
 class IdleModel {
   readonly #state: StateModel;
+  readonly #lacksMemory: boolean;
   readonly #pairs = new Map<string, Pair>();
   readonly #ids = new Map<string, Use & { producerId: number; isOpen: boolean }>();
   /** By index. */
@@ -73,7 +82,8 @@ class IdleModel {
   #restoreTerm = 0;
   #gapCount = 0;
 
-  constructor(producersMax: number) {
+  constructor(producersMax: number, lacksMemory: boolean) {
+    this.#lacksMemory = lacksMemory;
     this.#state = new StateModel(producersMax, Infinity);
   }
 
@@ -141,7 +151,9 @@ class IdleModel {
     if (idleMs < this.#settings["idle-grace-ms"]) return `${id} was used ${idleMs} ms ago`;
     const isFull = this.#ids.size >= 0.99 * this.#settings["transactional-ids-max"];
     const isOver = idleMs >= this.#settings["transactional-id-expiry-ms"];
-    return isOver || isFull ? null : `${id} was used ${idleMs} ms ago, and the table has room`;
+    return isOver || isFull || this.#lacksMemory
+      ? null
+      : `${id} was used ${idleMs} ms ago, and the table has room`;
   }
 
   #checkGroup(name: string): string | null {
@@ -169,7 +181,7 @@ class IdleModel {
     if (!this.#isSpare(pair)) return `the producer ${key} may retry, or has an open transaction`;
     if (pair.kind !== "chosen" && this.#idleMs(pair) >= this.#settings["producer-expiry-ms"])
       return null;
-    if (this.#pairs.size < this.#settings["producers-max"])
+    if (this.#pairs.size < this.#settings["producers-max"] && !this.#lacksMemory)
       return `the producer ${key} has not expired, and the table has room`;
     // A gap in log time may make the leader take a producer for less idle, so only the order counts.
     const isBefore = (other: Pair) =>

@@ -17,12 +17,12 @@ const GIB = 1024 * MIB;
 export const LIMITS = {
   /**
    * Client connections to the gRPC and Kafka ports that have logged in. Beyond it,
-   * a new one replaces one that has been quiet for 5 s, or one of a host that has more than half.
+   * a new one replaces one that has been quiet for 5 s, or one of a host that has more than half. At most one for each 256 KiB of `memory-bytes` by default.
    */
   connections: { standard: 4096, low: 1, high: 65_536 },
   /**
    * Client connections to all ports that have not logged in yet. Beyond it, a new one replaces one of
-   * the host that has most, or one that is 3 s old.
+   * the host that has most, or one that is 3 s old. At most one for each 256 KiB of `memory-bytes` by default.
    */
   "login-connections": { standard: 2048, low: 1, high: 65_536 },
   /** Connections to the gRPC port that have sent nothing yet. */
@@ -75,6 +75,8 @@ export const LIMITS = {
   "kafka-request-ms": { standard: 30_000, low: 10, high: 600_000 },
   /** A Kafka consumer with `group.protocol=consumer` loses its partitions after this much silence. */
   "kafka-session-ms": { standard: 45_000, low: 1000, high: 1_800_000 },
+  /** Memory for the tables of the state, such as topics, producers and offsets. The least value among the voters counts. At most 1/6 of `memory-bytes` by default. */
+  "table-bytes": { standard: 16 * GIB, low: MIB, high: 16 * GIB },
 } as const satisfies Readonly<Record<string, Limit>>;
 
 export type LimitName = keyof typeof LIMITS;

@@ -12,7 +12,7 @@ import type { ConsumerHeartbeatRequest } from "./group-requests.ts";
 import { TOO_LARGE } from "./host.ts";
 
 /** The rest of an entry of 4 MiB has room for the most members and partitions. */
-const TERMS_BYTES_MAX = 2_750_000;
+export const TERMS_BYTES_MAX = 2_750_000;
 
 export interface Terms {
   readonly topics: readonly string[];

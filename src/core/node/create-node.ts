@@ -136,7 +136,8 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     if (now < this.#limits.until) return this.#limits.usage;
     const usage = this.#node.limits(now);
     // PERF: idle rows are counted one by one, and tools ask every second. Many are counted less often.
-    const idle = usage.reduce((sum, { size, inUse }) => sum + size - inUse, 0);
+    const rows = usage.filter(({ name }) => !name.endsWith("-bytes"));
+    const idle = rows.reduce((sum, { size, inUse }) => sum + size - inUse, 0);
     this.#limits = { usage, until: idle < 5000 ? now : now + idle * 100 };
     return usage;
   }

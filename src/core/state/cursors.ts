@@ -6,6 +6,7 @@ import type { Fault } from "../base/faults.ts";
 import type { LogIndex, Offset, WallMs } from "../base/ids.ts";
 import type { Control } from "../entries/entry.ts";
 import { type History, VersionedMap } from "./history.ts";
+import { ROW_BYTES, weighText } from "./row-bytes.ts";
 
 export interface Cursor {
   readonly name: string;
@@ -27,13 +28,25 @@ export class CursorTable {
 
   constructor(history: History, cursorsMax: number, cursors: readonly Cursor[]) {
     this.#cursorsMax = cursorsMax;
-    this.#byName = new VersionedMap(history);
+    this.#byName = new VersionedMap(
+      history,
+      undefined,
+      ({ name }: Cursor) => ROW_BYTES.cursor + weighText(name),
+    );
     for (const cursor of cursors) this.#byName.set(cursor.name, cursor);
   }
 
   /** Expired cursors count until new ones replace them. */
   get room(): { readonly size: number; readonly max: number } {
     return { size: this.#byName.size, max: this.#cursorsMax };
+  }
+
+  get bytes(): number {
+    return this.#byName.bytes;
+  }
+
+  has(name: string): boolean {
+    return this.#byName.get(name) !== undefined;
   }
 
   expiredCount(now: WallMs): number {

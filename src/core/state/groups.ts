@@ -21,6 +21,7 @@ import {
 } from "../entries/groups.ts";
 import { assertFits } from "./contradiction.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
+import { ROW_BYTES, weighGeneration, weighOffset, weighText } from "./row-bytes.ts";
 import type { Steps } from "./steps.ts";
 import { UseOrder } from "./use-order.ts";
 
@@ -67,10 +68,19 @@ interface Stored {
   readonly offsets: VersionedMap<PartitionId, GroupOffset>;
   /** `offsets` is shared with later versions, and changes with them. */
   readonly hasOffsets: boolean;
+  /** The memory of the group without its offsets. */
+  readonly bytes: number;
   /** PERF: a checkpoint copies and encodes only the groups that have changed. */
   copy?: GroupWithOffsets;
 }
 
+/** The number and the memory of some offsets. */
+interface OffsetSums {
+  readonly size: number;
+  readonly bytes: number;
+}
+
+const NO_OFFSETS: OffsetSums = { size: 0, bytes: 0 };
 const NO_GENERATION: Generation = { number: 0, protocol: null, members: [] };
 
 /** A committed group. Valid until the next commit. */
@@ -105,7 +115,7 @@ export class GroupTable {
   readonly #limits: GroupLimits;
   readonly #rules: GroupRules;
   readonly #byName: VersionedMap<string, Stored>;
-  readonly #offsetCount: Versioned<number>;
+  readonly #allOffsets: Versioned<OffsetSums>;
 
   /** `groups` are those of a checkpoint. */
   constructor(
@@ -117,11 +127,12 @@ export class GroupTable {
     this.#history = history;
     this.#limits = limits;
     this.#rules = rules;
-    this.#byName = new VersionedMap(history, ({ group, hasOffsets }: Stored) => {
+    const orderOf = ({ group, hasOffsets }: Stored) => {
       if (group.generation.members.length > 0) return null;
       return hasOffsets ? this.dormant : this.bare;
-    });
-    this.#offsetCount = new Versioned(history, 0);
+    };
+    this.#byName = new VersionedMap(history, orderOf, ({ bytes }) => bytes);
+    this.#allOffsets = new Versioned(history, NO_OFFSETS);
     for (const { offsets, ...group } of groups) this.#set(group, offsets);
     this.bare.sort();
     this.dormant.sort();
@@ -140,7 +151,34 @@ export class GroupTable {
   }
 
   get offsetCount(): number {
-    return this.#offsetCount.latest;
+    return this.#allOffsets.latest.size;
+  }
+
+  /** The memory of the groups without their offsets. */
+  get bytes(): number {
+    return this.#byName.bytes;
+  }
+
+  get offsetBytes(): number {
+    return this.#allOffsets.latest.bytes;
+  }
+
+  /** The memory that a commit would add; negative if it shortens metadata. */
+  weighCommit(name: string, offsets: readonly GroupOffset[]): number {
+    const known = this.#byName.get(name)?.offsets;
+    let bytes = known === undefined ? ROW_BYTES.group : 0;
+    for (const offset of offsets) {
+      const before = known?.get(offset.partition);
+      bytes += weighOffset(offset) - (before === undefined ? 0 : weighOffset(before));
+    }
+    return bytes;
+  }
+
+  /** With everything in the log. */
+  hasMember(name: string, member: string): boolean {
+    return (
+      this.#byName.get(name)?.group.generation.members.some(({ id }) => id === member) === true
+    );
   }
 
   /** With everything in the log. */
@@ -258,7 +296,7 @@ export class GroupTable {
     if (full !== null) return full;
     const committed = change.kind === "commit" ? change.offsets : [];
     // Pending offsets of transactions take their room later, and so can exceed the limit.
-    const room = Math.max(0, this.offsetsMax - this.#offsetCount.latest);
+    const room = Math.max(0, this.offsetsMax - this.offsetCount);
     // PERF: offsets that replace others need no room, but they are only counted if room is scarce.
     if (committed.length <= room) return null;
     const added = committed.filter(({ partition }) => stored?.offsets.get(partition) === undefined);
@@ -307,26 +345,24 @@ export class GroupTable {
     for (const stored of this.#byName.values()) this.#deleteOffsets(stored, gone);
   }
 
-  #deleteOffsets({ group, offsets }: Stored, partitions: ReadonlySet<PartitionId>): void {
+  #deleteOffsets({ group, offsets, bytes }: Stored, partitions: ReadonlySet<PartitionId>): void {
     const known = offsets.keysAmong(partitions);
     if (known.length === 0) return;
     // PERF: most groups have one topic, and a new table is a single change.
     const isAll = known.length === offsets.size;
+    const before = { size: offsets.size, bytes: offsets.bytes };
     if (!isAll) for (const id of known) offsets.delete(id);
-    this.#count(-known.length);
-    this.#byName.set(group.name, {
-      group,
-      offsets: isAll ? new VersionedMap(this.#history) : offsets,
-      hasOffsets: !isAll,
-    });
+    const left = isAll ? this.#newOffsets() : offsets;
+    this.#count(before, left);
+    this.#byName.set(group.name, { group, offsets: left, hasOffsets: !isAll, bytes });
   }
 
   /** Log time is set back to `timestamp`. Groups with later timestamps get this one. */
   setBack(timestamp: WallMs): void {
     this.#byName.update((stored) => {
-      const { group, offsets, hasOffsets } = stored;
+      const { group, offsets, hasOffsets, bytes } = stored;
       return group.timestamp > timestamp
-        ? { group: { ...group, timestamp }, offsets, hasOffsets }
+        ? { group: { ...group, timestamp }, offsets, hasOffsets, bytes }
         : stored;
     });
   }
@@ -348,22 +384,39 @@ export class GroupTable {
   }
 
   #set(group: Group, committed: readonly GroupOffset[]): void {
-    const offsets = this.#byName.get(group.name)?.offsets ?? new VersionedMap(this.#history);
-    const { size } = offsets;
+    const { name, generation } = group;
+    const known = this.#byName.get(name);
+    const offsets = known?.offsets ?? this.#newOffsets();
+    const before = { size: offsets.size, bytes: offsets.bytes };
     for (const each of committed) offsets.set(each.partition, each);
-    this.#count(offsets.size - size);
-    this.#byName.set(group.name, { group, offsets, hasOffsets: offsets.size > 0 });
+    this.#count(before, offsets);
+    // PERF: a commit does not go through all members.
+    const bytes =
+      known?.group.generation === generation
+        ? known.bytes
+        : ROW_BYTES.group + weighText(name) + weighGeneration(generation);
+    this.#byName.set(name, { group, offsets, hasOffsets: offsets.size > 0, bytes });
+  }
+
+  #newOffsets(): Stored["offsets"] {
+    return new VersionedMap(this.#history, undefined, weighOffset);
   }
 
   #remove(name: string): void {
     const stored = this.#byName.get(name);
     assertFits(stored !== undefined, "a group that is removed exists", name);
     this.#byName.delete(name);
-    this.#count(-stored.offsets.size);
+    this.#count(stored.offsets, NO_OFFSETS);
   }
 
-  #count(more: number): void {
-    this.#offsetCount.set(this.#offsetCount.latest + more);
+  /** The offsets of one group have changed. */
+  #count(before: OffsetSums, after: OffsetSums): void {
+    if (before.size === after.size && before.bytes === after.bytes) return;
+    const { size, bytes } = this.#allOffsets.latest;
+    this.#allOffsets.set({
+      size: size + after.size - before.size,
+      bytes: bytes + after.bytes - before.bytes,
+    });
   }
 }
 

@@ -26,6 +26,10 @@ interface Table<Key, Value> {
   readonly slots: Map<Key, Slot<Key, Value>>;
   /** The order of use to which a value belongs. */
   orderOf(value: Value): UseOrder<Value> | null;
+  /** Estimates the memory of a value. */
+  weigh(value: Value): number;
+  /** The estimate for all latest values. */
+  bytes: number;
   size: number;
   committedSize: number;
   /** Cached until the next commit of a change. */
@@ -136,7 +140,10 @@ export class History {
 }
 
 function setLatest(slot: Slot<unknown, unknown>, value: unknown): void {
-  slot.table.size += Number(value !== undefined) - Number(slot.latest !== undefined);
+  const { table, latest } = slot;
+  table.size += Number(value !== undefined) - Number(latest !== undefined);
+  if (value !== undefined) table.bytes += table.weigh(value);
+  if (latest !== undefined) table.bytes -= table.weigh(latest);
   slot.latest = value;
 }
 
@@ -149,6 +156,7 @@ function reorder(slot: Slot<unknown, unknown>, before: unknown, after: unknown):
 }
 
 const unordered = (): null => null;
+const weightless = (): number => 0;
 
 function setCommitted(slot: Slot<unknown, unknown>, value: unknown): void {
   slot.table.committedSize += Number(value !== undefined) - Number(slot.committed !== undefined);
@@ -167,10 +175,27 @@ export class VersionedMap<Key, Value> {
   readonly #history: History;
   readonly #table: Table<Key, Value>;
 
-  /** `orderOf` keeps values in an order of use. Its result for one value must never change. */
-  constructor(history: History, orderOf: Table<Key, Value>["orderOf"] = unordered) {
+  /** `orderOf` keeps values in an order of use. The results of both functions must never change for a value. */
+  constructor(
+    history: History,
+    orderOf: Table<Key, Value>["orderOf"] = unordered,
+    weigh: Table<Key, Value>["weigh"] = weightless,
+  ) {
     this.#history = history;
-    this.#table = { slots: new Map(), orderOf, size: 0, committedSize: 0, committedValues: null };
+    this.#table = {
+      slots: new Map(),
+      orderOf,
+      weigh,
+      bytes: 0,
+      size: 0,
+      committedSize: 0,
+      committedValues: null,
+    };
+  }
+
+  /** What `weigh` returns for all values after the last entry. */
+  get bytes(): number {
+    return this.#table.bytes;
   }
 
   get size(): number {

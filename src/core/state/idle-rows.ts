@@ -19,6 +19,7 @@ import { idempotencyWindowMs } from "../entries/topics.ts";
 import type { StoredKey } from "./idempotency-keys.ts";
 import { type Gap, idleSince } from "./idle-clock.ts";
 import { isKafka, type Producer } from "./producers.ts";
+import { ROW_BYTES } from "./row-bytes.ts";
 import type { State } from "./state.ts";
 import type { UseOrder } from "./use-order.ts";
 
@@ -140,6 +141,19 @@ export class IdleRows {
       if (table === "groups" && state.hasExpiryEntries) this.#groups("bare", Infinity, take);
       this.#groups("dormant", this.#since(this.#offsetsKeptMs), take);
     }
+  }
+
+  /**
+   * Takes the items that may go to free memory, each with its size. Groups with offsets never do,
+   * or a voter with less memory would lose them. Chosen ids give way only to other producers.
+   */
+  replaceable(isForProducer: boolean, take: (row: IdleRow, bytes: number) => boolean): void {
+    const { transientProducers, chosenProducers } = this.#state;
+    const producer: Take = (row) => take(row, ROW_BYTES.producer);
+    this.#producers(transientProducers, 0, producer);
+    this.#groups("bare", Infinity, (row) => take(row, ROW_BYTES.group));
+    this.spare("transactional-ids", (row) => take(row, ROW_BYTES.transactionalId));
+    if (isForProducer) this.#producers(chosenProducers, 0, producer);
   }
 
   #since(idleMs: number): number {

@@ -147,7 +147,10 @@ const MADE_UP = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]*\d[0-9a-f]
 
 /** The three largest users of a limit, such as "sink-*-* (92%), billing (5%)". */
 export function largestUsers(state: State, name: LimitName): string {
-  const users = LIMITS[name].users(state);
+  return describeLargest(LIMITS[name].users(state));
+}
+
+export function describeLargest(users: readonly User[]): string {
   const stride = Math.ceil(users.length / SAMPLES_MAX);
   const families = new Map<string, { name: string; share: number }>();
   let total = 0;

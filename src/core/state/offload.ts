@@ -18,6 +18,7 @@ import {
   type StoreUse,
   UNUSED_STORE,
 } from "./offload-checkpoint.ts";
+import { ROW_BYTES } from "./row-bytes.ts";
 import type { Topic } from "./topic.ts";
 
 /** About 12 TiB of full objects, and 20 MB of a checkpoint. Dead objects do not count. */
@@ -47,7 +48,7 @@ export class OffloadTable {
   constructor(history: History, local: LocalTopics, from: OffloadCheckpoint | undefined) {
     this.#history = history;
     this.#local = local;
-    this.#topics = new VersionedMap(history);
+    this.#topics = new VersionedMap<number, OffloadedTopic>(history, undefined, weighObjects);
     this.#partitions = new VersionedMap(history);
     this.#onceCompacted = new VersionedMap(history);
     this.#dead = new Versioned(history, from?.dead ?? []);
@@ -70,6 +71,11 @@ export class OffloadTable {
 
   get use(): StoreUse {
     return this.#use.committed;
+  }
+
+  /** The memory of all objects after the last entry, also of the dead ones. */
+  get bytes(): number {
+    return this.#dead.latest.reduce((sum, group) => sum + weighObjects(group), this.#topics.bytes);
   }
 
   topic(id: number, index = this.#history.committed): OffloadedTopic | null {
@@ -214,4 +220,8 @@ export class OffloadTable {
     );
     this.#topics.set(topicId, { ...topic, objects });
   }
+}
+
+function weighObjects({ objects }: { readonly objects: readonly ObjectRow[] }): number {
+  return objects.length * ROW_BYTES.object;
 }

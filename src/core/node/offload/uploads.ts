@@ -17,9 +17,11 @@ import { type BuiltObject, ObjectBuilder } from "../../offload/object-builder.ts
 import { LATEST } from "../../state/history.ts";
 import { OBJECTS_MAX } from "../../state/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
+import { ROW_BYTES } from "../../state/row-bytes.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { TopicState } from "../../state/topic-state.ts";
 import type { Pressure } from "../duty.ts";
+import type { TableMemory } from "../retention/table-memory.ts";
 import { nextCheck } from "../retention/topic-retention.ts";
 import { resultOf, type Task } from "../task.ts";
 import { type Backlog, type DueTopic, emptyBacklog, measureBacklog } from "./backlog.ts";
@@ -67,6 +69,7 @@ export class ObjectUploads {
   #prefixes: readonly string[] = [];
   /** The last proof, write or comparison has failed. */
   #isFailing = false;
+  readonly #memory: Pick<TableMemory, "reserve">;
   readonly #pressure: () => Pressure;
 
   constructor(
@@ -74,7 +77,9 @@ export class ObjectUploads {
     check: StoreCheck,
     comparison: ObjectComparison,
     pressure: () => Pressure,
+    memory: Pick<TableMemory, "reserve">,
   ) {
+    this.#memory = memory;
     this.#pressure = pressure;
     this.#steps = steps;
     this.#check = check;
@@ -179,6 +184,11 @@ export class ObjectUploads {
     if (objects >= OBJECTS_MAX)
       throw new Problem(
         `the cluster has ${objects} objects, the limit: a lower retention frees some by deleting old records`,
+      );
+    const growth = { table: "objects", bytes: ROW_BYTES.object } as const;
+    if (this.#memory.reserve(this.#steps.context.now(), growth) !== null)
+      throw new Problem(
+        "the cluster's tables have reached table-bytes: give every voter more memory",
       );
     const builder = yield* this.#collect(due);
     if (builder.bytes === 0) return;

@@ -27,6 +27,10 @@ const ROWS_MAX = 500;
 const PAUSE = millis(10);
 /** A full table gives up this share at once, so that few newcomers need an entry for it. */
 const ROOM_SHARE = 1 / 1000;
+/** Memory is freed for a few more newcomers than the present one, for the same reason. */
+const EXTRA_BYTES = 16_384;
+
+type FullTable = AgeingTable | "table-bytes";
 
 export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "logTimeSince">;
@@ -46,7 +50,7 @@ export class Expiry implements Duty {
   /** The last change of topics after which no producer of a deleted one is left. */
   #sweptIndex = -1;
   /** PERF: a search that finds nothing may pass many rows, so it is not repeated for each request. */
-  #futile: { readonly table: AgeingTable; readonly time: WallMs } | null = null;
+  #futile: { readonly table: FullTable; readonly time: WallMs } | null = null;
 
   constructor(parts: ExpiryParts) {
     this.#parts = parts;
@@ -82,7 +86,7 @@ export class Expiry implements Duty {
     const { state } = this.#parts.replica;
     this.#parts.crowded(now);
     const time = this.#parts.clocks.stamp(now);
-    if (this.#futile?.table === table && Math.abs(time - this.#futile.time) < 50) return false;
+    if (this.#isFutile(table, time)) return false;
     const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
     const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
     const needed = table === "groups" ? size - max + 1 : wanted;
@@ -90,6 +94,28 @@ export class Expiry implements Duty {
     const isLong = table === "producers" || table === "idempotency-keys";
     this.#futile = rows.length === 0 && isLong ? { table, time } : null;
     return this.#remove(now, time, rows);
+  }
+
+  /** Removes idle rows to free this much memory. True if any have gone. */
+  freeBytes(now: Instant, bytes: number, isForProducer: boolean): boolean {
+    this.#parts.crowded(now);
+    const time = this.#parts.clocks.stamp(now);
+    if (this.#isFutile("table-bytes", time)) return false;
+    const idle = new IdleRows(this.#parts.replica.state, time);
+    let freed = 0;
+    const rows = this.#first((take) =>
+      idle.replaceable(isForProducer, (row, rowBytes) => {
+        if (freed >= bytes + EXTRA_BYTES) return false;
+        freed += rowBytes;
+        return take(row);
+      }),
+    );
+    this.#futile = rows.length === 0 && isForProducer ? { table: "table-bytes", time } : null;
+    return this.#remove(now, time, rows);
+  }
+
+  #isFutile(table: FullTable, time: WallMs): boolean {
+    return this.#futile?.table === table && Math.abs(time - this.#futile.time) < 50;
   }
 
   /** True if rows were removed, and more may be due. */

@@ -3,13 +3,16 @@
 
 import { assertOnlyLive } from "../../base/assert.ts";
 import { after, type Instant, millis } from "../../base/ids.ts";
+import { IdleRows } from "../../state/idle-rows.ts";
 import {
+  describeLargest,
   LIMIT_NAMES,
   type LimitUsage,
   largestUsers,
   limitOf,
   usageOf,
 } from "../../state/limits.ts";
+import { TABLE_NAMES, weighTable, weighTables } from "../../state/table-bytes.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 
@@ -23,23 +26,44 @@ const EFFECTS = [
   "when it is reached, new ones are refused",
 ];
 const SNAPSHOT = "snapshot-bytes";
-
-/** All limits, as far as this node knows. */
-export function limitsOf({ replica, clocks, options }: NodeContext, now: Instant): LimitUsage[] {
-  const { bytes } = replica.checkpoints;
-  return [
-    ...LIMIT_NAMES.map((name) => usageOf(replica.state, name, clocks.time(now))),
-    { name: SNAPSHOT, size: bytes, inUse: bytes, max: options.snapshotBytesMax },
-  ];
-}
+const TABLES = "table-bytes";
 
 export class LimitWatch implements Duty {
   readonly #context: NodeContext;
+  readonly #tableBytesMax: () => number;
   /** The limits that are near: which effect was logged, and when to count again. */
   readonly #near = new Map<string, { readonly effect: number; readonly countAt: Instant }>();
 
-  constructor(context: NodeContext) {
+  constructor(context: NodeContext, tableBytesMax: () => number) {
     this.#context = context;
+    this.#tableBytesMax = tableBytesMax;
+  }
+
+  /** All limits, as far as this node knows. */
+  measure(now: Instant): LimitUsage[] {
+    const { replica, clocks } = this.#context;
+    return [
+      ...LIMIT_NAMES.map((name) => usageOf(replica.state, name, clocks.time(now))),
+      ...(this.#tableBytesMax() === Infinity ? [] : [this.#measureTables(now)]),
+      this.#measureSnapshot(),
+    ];
+  }
+
+  #measureTables(now: Instant): LimitUsage {
+    const { replica, clocks } = this.#context;
+    const size = weighTables(replica.state);
+    let inUse = size;
+    new IdleRows(replica.state, clocks.time(now)).replaceable(false, (_, bytes) => {
+      inUse -= bytes;
+      return true;
+    });
+    return { name: TABLES, size, inUse, max: this.#tableBytesMax() };
+  }
+
+  #measureSnapshot(): LimitUsage {
+    const { replica, options } = this.#context;
+    const size = replica.checkpoints.bytes;
+    return { name: SNAPSHOT, size, inUse: size, max: options.snapshotBytesMax };
   }
 
   /** New producers do not wake the duties, but expiry.ts does so every few seconds. */
@@ -61,11 +85,16 @@ export class LimitWatch implements Duty {
       const usage = usageOf(state, name, clocks.time(now));
       this.#report(now, usage, () => largestUsers(state, name), limit.remedy);
     }
-    const [size, max] = [checkpoints.bytes, options.snapshotBytesMax];
-    if (!this.#isDue(now, SNAPSHOT, size / max)) return;
+    if (this.#isDue(now, TABLES, weighTables(state) / this.#tableBytesMax())) {
+      const largest = () =>
+        describeLargest(TABLE_NAMES.map((name) => [name, weighTable(state, name)]));
+      const remedy = "delete unused topics or groups, or give every voter more memory";
+      this.#report(now, this.#measureTables(now), largest, remedy);
+    }
+    if (!this.#isDue(now, SNAPSHOT, checkpoints.bytes / options.snapshotBytesMax)) return;
     const user = replica.hasMachine ? "the embedded state machine" : "the cluster's tables";
     const remedy = "make it smaller: a member that is far behind cannot get a larger snapshot";
-    this.#report(now, { name: SNAPSHOT, size, inUse: size, max }, () => user, remedy);
+    this.#report(now, this.#measureSnapshot(), () => user, remedy);
   }
 
   #isDue(now: Instant, name: string, share: number): boolean {
@@ -85,7 +114,7 @@ export class LimitWatch implements Duty {
   }
 
   checkBounds(): void {
-    const names = limitsOf(this.#context, this.#context.now()).map(({ name }): string => name);
+    const names = [...LIMIT_NAMES, TABLES, SNAPSHOT];
     assertOnlyLive("limits", this.#near.keys(), (name) => names.includes(name));
   }
 }

@@ -34,6 +34,7 @@ import {
 import { assertFits } from "../contradiction.ts";
 import type { GroupTable } from "../groups.ts";
 import { type History, VersionedMap } from "../history.ts";
+import { ROW_BYTES, weighOffset, weighText } from "../row-bytes.ts";
 import type { SettingTable } from "../settings.ts";
 import { type Steps, sorted } from "../steps.ts";
 import type { TopicState } from "../topic-state.ts";
@@ -89,8 +90,10 @@ export class TransactionTable {
     this.#settings = settings;
     this.#topics = topics;
     this.#groups = groups;
-    this.#byId = new VersionedMap(history, ({ phase }: Producer) =>
-      phase === "open" ? null : this.idle,
+    this.#byId = new VersionedMap(
+      history,
+      ({ phase }: Producer) => (phase === "open" ? null : this.idle),
+      weighTransactionalId,
     );
     this.#open = new VersionedMap(history);
     this.#ids = new VersionedMap(history);
@@ -123,6 +126,10 @@ export class TransactionTable {
 
   get size(): number {
     return this.#byId.size;
+  }
+
+  get bytes(): number {
+    return this.#byId.bytes;
   }
 
   get openCount(): number {
@@ -440,4 +447,12 @@ function malformed(what: string): Fault {
 
 function overloaded(what: string): Fault {
   return { code: "overloaded", what, retryAfterMs: 100 };
+}
+
+function weighTransactionalId(producer: Producer): number {
+  const { id, phase, partitions, offsets } = producer;
+  let bytes = ROW_BYTES.transactionalId + weighText(id) + partitions.length * ROW_BYTES.openRange;
+  if (phase === "open") bytes += ROW_BYTES.openTransaction;
+  for (const pending of offsets) for (const offset of pending.offsets) bytes += weighOffset(offset);
+  return bytes;
 }

@@ -74,7 +74,8 @@ async function appendAsSubstitute(
   const mayRepeat = last !== undefined && last.offset > compared && last.count === draft.count;
   const answer = await append(id, mayRepeat ? last.sequence : nextSequence);
   // After a refusal kafkajs reuses the number again, so all its later sends would fail too.
-  return answer.kind === "fault" && answer.fault === PRODUCERS_FULL ? append(0, 0) : answer;
+  const fault = answer.kind === "fault" ? answer.fault : null;
+  return fault?.code === "overloaded" && fault.what === PRODUCERS_FULL.what ? append(0, 0) : answer;
 }
 
 /** The records of the batch at `from`. Null if it was trimmed or compacted. */

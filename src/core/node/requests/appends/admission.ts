@@ -3,10 +3,12 @@
 
 import type { Fault } from "../../../base/faults.ts";
 import type { Instant } from "../../../base/ids.ts";
+import { NO_INDEX } from "../../../base/ids.ts";
 import { makesRoom } from "../../../entries/control.ts";
 import type { Draft } from "../../../entries/entry.ts";
 import type { LogRead } from "../../../log/protocol.ts";
 import { type ClientRequest, DEFAULT_PLACE } from "../../../ports/client-requests.ts";
+import { findGrowth } from "../../../state/table-bytes.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Clocks } from "../../clocks.ts";
 import type { DiskGuard, PendingHandover } from "../../disk/disk-guard.ts";
@@ -17,6 +19,7 @@ import type { NodeOptions } from "../../protocol.ts";
 import type { Then } from "../../replica/pending.ts";
 import type { ReadPlace, Replica } from "../../replica.ts";
 import type { Expiry } from "../../retention/expiry.ts";
+import type { TableMemory } from "../../retention/table-memory.ts";
 import type { DeclaredTopics } from "../../settings/declared-topics.ts";
 import type { RemovalWait } from "../../settings/removal-wait.ts";
 import { type AppendAnswers, OVERLOADED } from "./answers.ts";
@@ -35,6 +38,7 @@ export interface AppendParts {
   readonly diskGuard: Pick<DiskGuard, "refusal" | "trimRefusal" | "admitRecords">;
   readonly handover: PendingHandover;
   readonly expiry: Pick<Expiry, "makeRoom">;
+  readonly memory: Pick<TableMemory, "reserve">;
   readonly offloading: Pick<Offloading, "refusalFor">;
   readonly declared: Pick<DeclaredTopics, "makeWay">;
   readonly removals: Pick<RemovalWait, "maybeMark">;
@@ -103,12 +107,20 @@ export class Admission {
 
   /** Whether the state admits the draft as a new entry. A full table first gives up idle rows. */
   isNew(now: Instant, request: AppendRequest, draft: Draft, { ordinal }: FoundPartition): boolean {
-    const { replica, expiry } = this.#parts;
+    const { replica, expiry, memory } = this.#parts;
     const { requestId } = request;
     let admission = replica.state.admit(draft, request);
     for (let left = ROOM_TRIES; left > 0 && admission.kind === "refused"; left--) {
       if (!expiry.makeRoom(now, admission.fault)) break;
       admission = replica.state.admit(draft, request);
+    }
+    if (admission.kind === "new") {
+      const { state } = replica;
+      const { index } = state.end;
+      const fault = memory.reserve(now, findGrowth(state, draft, request.transaction?.id));
+      if (fault !== null) admission = { kind: "refused", fault, dependsOn: NO_INDEX };
+      // The draft's own producer or id may have been among the idle rows that have gone.
+      else if (state.end.index !== index) admission = state.admit(draft, request);
     }
     if (admission.kind === "duplicate")
       this.#answers.duplicate(requestId, admission.batch, ordinal);

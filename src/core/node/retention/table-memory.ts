@@ -1,0 +1,78 @@
+// Keeps the tables of the state within the memory of the smallest voter. The leader first gives up
+// idle producers and transactional ids, and then refuses new rows. Nothing else is removed for lack
+// of memory, and applying an entry never depends on it. So members with different memory have the same
+// state, and tables that are already too large stay as they are.
+
+import type { Fault } from "../../base/faults.ts";
+import { limitReached, PRODUCERS_FULL } from "../../base/faults.ts";
+import type { Instant } from "../../base/ids.ts";
+import { ROW_BYTES } from "../../state/row-bytes.ts";
+import type { State } from "../../state/state.ts";
+import { type Growth, weighTable, weighTables } from "../../state/table-bytes.ts";
+import type { Replica } from "../replica.ts";
+import type { Expiry } from "./expiry.ts";
+
+/**
+ * A table may have this share of the limit even if the others have used it up, so that no table stops
+ * every other use of the cluster. Appends need the most.
+ */
+const ASSURED_SHARE = { producers: 1 / 8, other: 1 / 32 };
+/** Room is made in small steps, and a large entry may need several. */
+const ROOM_TRIES = 8;
+
+export class TableMemory {
+  readonly #replica: Pick<Replica, "state">;
+  readonly #expiry: Pick<Expiry, "freeBytes">;
+  readonly #bytesMax: () => number;
+
+  constructor(
+    replica: Pick<Replica, "state">,
+    expiry: Pick<Expiry, "freeBytes">,
+    bytesMax: () => number,
+  ) {
+    this.#replica = replica;
+    this.#expiry = expiry;
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Makes room for new rows. Returns why there is none; null if there is. */
+  reserve(now: Instant, growth: Growth | null): Fault | null {
+    if (growth === null || this.#isAssured(growth)) return null;
+    let lacking = this.#findLack(growth);
+    for (let left = ROOM_TRIES; left > 0 && lacking > 0; left--) {
+      if (!this.#expiry.freeBytes(now, lacking, growth.table === "producers")) break;
+      lacking = this.#findLack(growth);
+    }
+    return lacking > 0 ? describeLack(this.#replica.state, growth, lacking) : null;
+  }
+
+  #findLack({ bytes }: Growth): number {
+    return weighTables(this.#replica.state) + bytes - this.#bytesMax();
+  }
+
+  #isAssured({ table, bytes }: Growth): boolean {
+    const share = ASSURED_SHARE[table === "producers" ? table : "other"];
+    return weighTable(this.#replica.state, table) + bytes <= share * this.#bytesMax();
+  }
+}
+
+/** Uses the fault of the table's own limit, which every client and every earlier member knows. */
+function describeLack({ topics }: State, { table, bytes }: Growth, lacking: number): Fault {
+  const lacksMemory = true;
+  switch (table) {
+    case "producers":
+      return { ...PRODUCERS_FULL, lacksMemory };
+    case "groups":
+    case "group-offsets":
+      return { ...limitReached(table), lacksMemory };
+    case "partitions": {
+      const count = (part: number) =>
+        topics.partitionCount + Math.floor(part / ROW_BYTES.partition);
+      const partitions = Math.max(topics.partitionCount + 1, count(bytes - ROW_BYTES.topic));
+      const partitionsMax = Math.min(partitions - 1, count(Math.max(0, bytes - lacking)));
+      return { code: "too-many-partitions", partitions, partitionsMax, lacksMemory };
+    }
+    default:
+      return { code: "overloaded", what: table, retryAfterMs: 1000, lacksMemory };
+  }
+}
