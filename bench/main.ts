@@ -51,6 +51,11 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     hasLong: true,
     parts: async () => Object.keys((await import("./footprint/footprint.ts")).FOOTPRINT_PARTS),
   },
+  limits: {
+    what: "each limit of the manual, at a tenth of it, at it and past it, on three nodes with 256 MB; needs Linux",
+    load: async () => (await import("./limits/limits.ts")).runLimitsBench,
+    parts: async () => Object.keys((await import("./limits/cases.ts")).LIMIT_CASES),
+  },
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
     load: async () => (await import("./profile.ts")).runProfileBench,
@@ -143,7 +148,7 @@ async function main(): Promise<void> {
     )
     .option(
       "--cgroup <directory>",
-      "footprint only: limit each process in a new cgroup below this one",
+      "footprint and limits: limit each process in a new cgroup below this one",
     )
     .option("--alone", "kafka only: measure Cairn without Kafka")
     .option("--fsync", "kafka only: Kafka fsyncs each append, too")

@@ -58,6 +58,17 @@ jobs:
           persist-credentials: false
       - run: bash .ci/run long-files
 
+  limits:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container: node:26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: npm run bench -- limits
+
   canaries:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

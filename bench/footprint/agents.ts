@@ -46,9 +46,19 @@ export class SmallAgents {
   #measured: ChildProcess | null = null;
   readonly #children: ChildProcess[] = [];
   readonly #cgroups: string[] = [];
+  readonly #memoryBytes: number;
+  readonly #nodeFlags: readonly string[];
 
-  constructor(folder: string, build: string) {
+  /** `nodeFlags` are for the Node.js of the agents that `start` starts. */
+  constructor(
+    folder: string,
+    build: string,
+    memoryBytes: number = MEMORY_BYTES,
+    nodeFlags: readonly string[] = [],
+  ) {
     this.folder = folder;
+    this.#memoryBytes = memoryBytes;
+    this.#nodeFlags = nodeFlags;
     this.#command = commandOf(build);
   }
 
@@ -62,11 +72,12 @@ export class SmallAgents {
     this.#launches = this.brokers.map((broker, nth) => {
       const name = `n${nth + 1}`;
       const words = [
+        ...this.#nodeFlags,
         ...[this.#command, "agent", "--node-name", name, "--peers", peers, "--kafka-addr", broker],
         ...["--data-dir", path.join(this.folder, name), "--certs-dir", certificates],
         ...flags,
       ];
-      if (cgroup === undefined) words.push(`--memory-bytes=${MEMORY_BYTES}`);
+      if (cgroup === undefined) words.push(`--memory-bytes=${this.#memoryBytes}`);
       return this.#launchOf(name, cgroup, words);
     });
     await this.restart();
@@ -74,7 +85,7 @@ export class SmallAgents {
 
   /** Starts one more agent with these arguments. */
   async add(name: string, cgroup: string | undefined, words: readonly string[]): Promise<void> {
-    const limit = cgroup === undefined ? [`--memory-bytes=${MEMORY_BYTES}`] : [];
+    const limit = cgroup === undefined ? [`--memory-bytes=${this.#memoryBytes}`] : [];
     await this.#spawn(...this.#launchOf(name, cgroup, [this.#command, ...words, ...limit]));
   }
 
@@ -114,7 +125,7 @@ export class SmallAgents {
     const files = ["memory.max", "memory.limit_in_bytes"].map((name) => path.join(cgroup, name));
     const file = files.find((each) => existsSync(each));
     if (file === undefined) throw new Error(`${cgroup} has no memory controller`);
-    writeFileSync(file, `${MEMORY_BYTES}`);
+    writeFileSync(file, `${this.#memoryBytes}`);
     return cgroup;
   }
 
@@ -131,6 +142,11 @@ export class SmallAgents {
     return Promise.race([once(child, "message"), once(child, "exit")]);
   }
 
+  /** The agents that were started and not stopped. Some may have ended by themselves. */
+  get processes(): readonly ChildProcess[] {
+    return this.#children;
+  }
+
   /** The memory of the largest agent. Throws if one has ended. */
   mebibytes(field: "RssAnon" | "VmRSS" | "VmHWM"): number {
     const sizes = this.#children.map((child) => {
@@ -141,25 +157,22 @@ export class SmallAgents {
     return Math.max(0, ...sizes);
   }
 
+  /** The files with which root logs in. */
+  get rootFiles(): { readonly ca: string; readonly cert: string; readonly key: string } {
+    const file = (name: string) => path.join(certificateFolder(this.folder), name);
+    return { ca: file("ca.pem"), cert: file("root-client.pem"), key: file("root-client-key.pem") };
+  }
+
+  /** The flags with which a command reaches the agents. */
+  get targetFlags(): string[] {
+    const tls = Object.entries(this.rootFiles).map(([name, file]) => `--tls-${name}-file=${file}`);
+    return [`--addr=${this.addresses.join()}`, ...tls];
+  }
+
   /** Runs a command of `cairn` against the agents, and returns its output. */
   async run(...words: string[]): Promise<string> {
-    const file = (name: string) => path.join(certificateFolder(this.folder), name);
-    const tls = [
-      "--tls-ca-file",
-      file("ca.pem"),
-      "--tls-cert-file",
-      file("root-client.pem"),
-      "--tls-key-file",
-      file("root-client-key.pem"),
-    ];
-    const { stdout } = await promisify(execFile)(process.execPath, [
-      this.#command,
-      ...words,
-      "--addr",
-      this.addresses.join(),
-      ...tls,
-    ]);
-    return stdout;
+    const line = [this.#command, ...words, ...this.targetFlags];
+    return (await promisify(execFile)(process.execPath, line)).stdout;
   }
 
   /** Ends the agents that run. */

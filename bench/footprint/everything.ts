@@ -13,8 +13,8 @@ import type { Properties } from "../kafka/brokers.ts";
 import { succeeds } from "../kafka/kcat.ts";
 import type { Trial } from "./trial.ts";
 
-/** Each producer writes to each partition. That is 99 % of the default `producers-max`. */
-const [PRODUCERS, PARTITIONS] = [198, 500];
+/** Each producer writes to each partition. They take 90 % of `table-bytes`. */
+const [PRODUCERS, PARTITIONS] = [54, 500];
 const PRODUCERS_AT_ONCE = 9;
 /** Each key is written twice. */
 const KEYS = 200_000;
