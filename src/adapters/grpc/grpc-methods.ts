@@ -40,7 +40,7 @@ import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
 import type { Faulted } from "../../api/service/node-requests.ts";
-import type { ConsumedRecord } from "../../api/service/reads/records.ts";
+import { type ConsumedRecord, freeConverted } from "../../api/service/reads/records.ts";
 import type { AdminRequests } from "../../api/service/requests/admin.ts";
 import { shownTopic } from "../../api/service/requests/topics.ts";
 import type { Fault } from "../../core/base/faults.ts";
@@ -285,6 +285,7 @@ function serveFetch(service: LogService, caller: Caller, call: DuplexCall): Dupl
           result: "code" in result ? failureOf(result) : result,
         })),
       );
+      for (const { result } of results) if ("batches" in result) freeConverted(result.batches);
       responses.writing();
       isFull = !call.write(response, responses.sent);
       return { bytes: response.length, isFull };
@@ -311,7 +312,9 @@ function serveFetch(service: LogService, caller: Caller, call: DuplexCall): Dupl
 }
 
 function frameRead(response: ReadResponse): FramedMessages {
-  return FramedMessages.single(encodeReadResponse(response, MESSAGE_HEADER_BYTES));
+  const bytes = encodeReadResponse(response, MESSAGE_HEADER_BYTES);
+  freeConverted(response.batches);
+  return FramedMessages.single(bytes);
 }
 
 function topicMethods({ topics, slices }: LogService): Methods<Of<"cairn.v1.Topics">> {

@@ -5,7 +5,7 @@
 
 import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../../core/base/encoding/varint.ts";
-import { type Steps, withoutPauses } from "../../core/state/steps.ts";
+import { type Steps, withoutPauses } from "../../core/base/steps.ts";
 import { Malformed, MessageReader } from "./fields.ts";
 
 export interface Codec<Message> {
@@ -52,6 +52,10 @@ export interface Single<Value> extends Field<Value> {
 
 const VARINT = 0;
 const DELIMITED = 2;
+/** In place of a tag: the bytes are whole fields. */
+const JOINED = 0;
+/** The values of a long list are joined in runs of this many, so that their buffers are short-lived. */
+const JOINED_PARTS = 256;
 
 function single<Value>(
   number: number,
@@ -171,13 +175,14 @@ export function repeated<Value>(
     },
     parts: (values) => values.map((value) => [field.tag, field.toWire(value)]),
     *partsInSteps(values) {
-      const parts: Part[] = [];
+      const [joined, parts]: [Part[], Part[]] = [[], []];
       for (const value of values) {
         const wire = field.toWireInSteps ? yield* field.toWireInSteps(value) : field.toWire(value);
-        parts.push([field.tag, wire]);
+        if (parts.push([field.tag, wire]) === JOINED_PARTS)
+          joined.push([JOINED, join(parts.splice(0))]);
         yield 1;
       }
-      return parts;
+      return joined.concat(parts);
     },
   };
 }
@@ -320,14 +325,16 @@ export function oneof<Choices>(
 function join(parts: readonly Part[]): Buffer {
   let length = 0;
   for (const [tag, value] of parts) {
-    length += varintLength(tag);
-    length += typeof value === "number" ? varintLength(value) : sizeOf(value);
+    if (typeof value === "number") length += varintLength(tag) + varintLength(value);
+    else length += tag === JOINED ? value.length : varintLength(tag) + sizeOf(value);
   }
   const into = Buffer.allocUnsafe(length);
   let at = 0;
   for (const [tag, value] of parts) {
-    at = putVarint(into, at, tag);
-    at = putVarint(into, at, typeof value === "number" ? value : value.length);
+    if (tag !== JOINED) {
+      at = putVarint(into, at, tag);
+      at = putVarint(into, at, typeof value === "number" ? value : value.length);
+    }
     if (typeof value === "number") continue;
     into.set(value, at);
     at += value.length;

@@ -8,15 +8,17 @@
 // or take it from an answer of the node, which never changes.
 
 import { after, type Instant, millis } from "../../core/base/ids.ts";
+import type { Steps } from "../../core/base/steps.ts";
 import type { Clock } from "../../core/ports/clock.ts";
-import type { Steps } from "../../core/state/steps.ts";
 
 export type { Steps };
 
 /** A slice ends by time, because the cost of a check of rights depends on the operator's model. */
 const SLICE = millis(10);
-/** The clock is read after this many items, so short lists never read it. */
-const CLOCK_ITEMS = 8;
+/** The clock is read after this much weight. An item weighs 1, and a step of a conversion its bytes. */
+const CLOCK_WEIGHT = 8;
+/** A step of this weight may take a slice by itself, so it gets a turn of its own. */
+export const HEAVY_WEIGHT: number = 128 * 1024;
 
 /** Runs `task` after the events that are waiting. */
 export type NextTurn = (task: () => void) => void;
@@ -55,7 +57,7 @@ export class Slices {
     if (this.#waiting.length > 0) this.#nextTurn(this.#resumeOne);
   };
 
-  /** Runs steps that yield after each item. */
+  /** Runs steps that yield 1 after each item, or before a conversion the bytes that it works on. */
   run<Result>(steps: Steps<Result>): Sliced<Result> {
     const step = this.#runSlice(steps);
     return step.done ? step.value : this.#runRest(steps);
@@ -73,7 +75,7 @@ export class Slices {
     const slice = new Slice(this.#clock, this.#itemsMax);
     for (;;) {
       const step = steps.next();
-      if (step.done || slice.isOverAfterItem()) return step;
+      if (step.done || slice.isOverAt(step.value)) return step;
     }
   }
 
@@ -116,7 +118,7 @@ export class Slices {
     let slice = new Slice(this.#clock, this.#itemsMax);
     for (const item of items) {
       results.push(await convert(item));
-      if (!slice.isOverAfterItem()) continue;
+      if (!slice.isOverAt(1)) continue;
       await this.pause();
       slice = new Slice(this.#clock, this.#itemsMax);
     }
@@ -127,20 +129,22 @@ export class Slices {
 class Slice {
   readonly #clock: Pick<Clock, "now">;
   readonly #itemsMax: number;
+  readonly #end: Instant;
   #items = 0;
-  #end: Instant | null = null;
+  #weight = 0;
 
   constructor(clock: Pick<Clock, "now">, itemsMax: number) {
     this.#clock = clock;
     this.#itemsMax = itemsMax;
+    this.#end = after(clock.now(), SLICE);
   }
 
-  isOverAfterItem(): boolean {
-    if (++this.#items >= this.#itemsMax) return true;
-    if (this.#items % CLOCK_ITEMS !== 0) return false;
-    const now = this.#clock.now();
-    this.#end ??= after(now, SLICE);
-    return now >= this.#end;
+  isOverAt(weight: number): boolean {
+    if (++this.#items >= this.#itemsMax || weight >= HEAVY_WEIGHT) return true;
+    this.#weight += weight;
+    if (this.#weight < CLOCK_WEIGHT) return false;
+    this.#weight = 0;
+    return this.#clock.now() >= this.#end;
   }
 }
 
@@ -150,6 +154,19 @@ export function andThen<First, Second>(
   next: (first: First) => Sliced<Second>,
 ): Sliced<Second> {
   return first instanceof Promise ? first.then(next) : next(first);
+}
+
+/** Gives up the steps, with null, once nobody waits for their result. A retry would run beside them. */
+export function* untilGone<Result>(
+  caller: { readonly isGone: boolean },
+  steps: Steps<Result>,
+): Steps<Result | null> {
+  while (!caller.isGone) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    yield step.value;
+  }
+  return null;
 }
 
 export function* eachInSteps<Item>(

@@ -1,17 +1,12 @@
 // Work on a checkpoint that can pause, so that a large state does not block the node.
 
-/** Yields the work since it last yielded. The unit is the time to encode one byte of a topic. */
-export type Steps<Result> = Generator<number, Result, void>;
+import { type Steps, withoutPauses } from "../base/steps.ts";
+
+// The unit of these steps is the time to encode one byte of a topic.
+export { type Steps, withoutPauses };
 
 /** Long lists are handled in slices of this many items. */
 const SLICE = 2048;
-
-export function withoutPauses<Result>(steps: Steps<Result>): Result {
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
-}
 
 /** Calls `handle` for each slice of `items`. `cost` is the work for one item. */
 export function* inSlices<Item>(

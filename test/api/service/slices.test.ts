@@ -31,12 +31,25 @@ test("quick work ends without a promise", () => {
 });
 
 test.each([
-  [1, [24, 24, 2]],
-  [500, [16, 16, 16, 2]],
+  [1, [16, 16, 16, 2]],
+  [500, [8, 8, 8, 8, 8, 8, 2]],
 ])("items of %d ms each run in slices of %j", async (ms, lengths) => {
   const { slices, work, runAll } = setUp(ms);
   void slices.each("a".repeat(50), work);
   expect((await runAll()).split(" ").map(({ length }) => length)).toEqual(lengths);
+});
+
+test("a step that works on many bytes gets a turn of its own", async () => {
+  const { slices, work, runAll } = setUp(0);
+  function* convert(sizes: Record<string, number>) {
+    for (const [name, bytes] of Object.entries(sizes)) {
+      yield bytes;
+      work(name);
+    }
+  }
+  void slices.run(convert({ a: 100, b: 1_000_000, c: 100 }));
+  void slices.run(convert({ x: 1_000_000 }));
+  expect(await runAll()).toBe("a bc x");
 });
 
 test("one of the requests that have paused continues in each turn", async () => {

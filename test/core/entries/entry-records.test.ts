@@ -6,19 +6,24 @@ import { REAL_PACKING as gzip } from "../../../src/adapters/packing.ts";
 import { batchesOf } from "../../../src/api/service/reads/records.ts";
 import { concat } from "../../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../../src/core/base/ids.ts";
+import { withoutPauses } from "../../../src/core/base/steps.ts";
 import { draftIn } from "../../../src/core/entries/control.ts";
 import {
   bodyOf,
   type Draft,
   type Entry,
+  FRAME_HEADER_BYTES,
+  GZIP_CODEC,
   headOf,
   LOG_START,
 } from "../../../src/core/entries/entry.ts";
 import {
   cairnBatchOf,
   concatKafkaBatches,
+  convertForCairn,
   kafkaBatchOf,
   kafkaDraft,
+  recordPartsIn,
   recordsIn,
 } from "../../../src/core/entries/entry-records.ts";
 import {
@@ -31,7 +36,15 @@ import {
   readKafkaHead,
   readKafkaRecords,
 } from "../../../src/core/entries/kafka-batch.ts";
-import { decodeBatch, draftOf, type RecordView } from "../../../src/core/entries/record-batch.ts";
+import {
+  decodeBatch,
+  draftOf,
+  draftOfBytes,
+  encodeBatch,
+  NO_PRODUCER,
+  type ReadBatch,
+  type RecordView,
+} from "../../../src/core/entries/record-batch.ts";
 import {
   compactedFrame,
   decodeFrame,
@@ -62,8 +75,8 @@ function stored(draft: Draft): Entry {
 }
 
 /** Null if the batch is refused. */
-function produced(body: Uint8Array): Entry | null {
-  const checked = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), gzip, BYTES_MAX);
+function produced(body: Uint8Array, bytesMax = BYTES_MAX): Entry | null {
+  const checked = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), gzip, bytesMax);
   return "refusal" in checked ? null : stored(kafkaDraft(checked, NOW));
 }
 
@@ -110,6 +123,63 @@ test("records keep their nulls, headers and times from Kafka's format to Cairn's
       expect(consumed(mirrored(entry), true)).toEqual(records);
     }),
   );
+});
+
+/** Records of 1 KiB that fill several parts. The oldest is not the first, and one has no time. */
+const MANY = Array.from({ length: 300 }, (_, offsetDelta) => ({
+  offsetDelta,
+  timestampDelta: offsetDelta === 250 ? -NOW - 1 : -((offsetDelta * 7) % 200),
+  key: offsetDelta % 2 === 0 ? null : Uint8Array.of(offsetDelta),
+  value: offsetDelta % 50 === 0 ? null : new Uint8Array(1024).fill(offsetDelta),
+  headers: [{ name: `h${offsetDelta}`, value: null }],
+}));
+
+test.each([false, true])(
+  "a long batch is converted in steps to the same records; packed: %s",
+  (isPacked) => {
+    const entry = produced(bodyFor(MANY, isPacked), 1 << 20) as Entry;
+    const frame = entry.frame.slice();
+    expect([...convertForCairn(entry, gzip)].length).toBeGreaterThan(6);
+    const { body, timestampMs } = cairnBatchOf(entry, gzip) as ReadBatch;
+    const views = (recordsIn(entry, gzip) ?? []).map((view) => ({
+      ...view,
+      timestampDelta: (view.createdMs ?? NOW) - timestampMs,
+    }));
+    expect([timestampMs, views.length]).toEqual([NOW - 199, 300]);
+    expect(Buffer.from(body).equals(encodeBatch(views))).toBe(true);
+    expect(Buffer.from(entry.frame).equals(frame)).toBe(true);
+  },
+);
+
+test("a read of a long batch decodes only one part at a time, from its first record on", () => {
+  const entry = produced(bodyFor(MANY, true), 1 << 20) as Entry;
+  const parts = [...recordPartsIn(entry, 100, gzip)] as RecordView[][];
+  expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(70);
+  expect(parts.flat()).toEqual(recordsIn(entry, gzip)?.slice(100));
+});
+
+test("the decompressed copy of a large record is freed once it is converted, in both directions", () => {
+  const value = new Uint8Array(100_000).fill(7);
+  const unpacked: Uint8Array[] = [];
+  const watched: typeof gzip = {
+    ...gzip,
+    unpack: (...given) => unpacked[unpacked.push(gzip.unpack(...given) as Uint8Array) - 1] ?? null,
+  };
+  const record = { offsetDelta: 0, timestampDelta: 0, key: null, value, headers: [] };
+  const ofKafka = produced(bodyFor([record], true), 1 << 20) as Entry;
+  const [read] = decodeBatch(cairnBatchOf(ofKafka, watched)?.body as Uint8Array) ?? [];
+  const plain = encodeBatch([{ value }]);
+  const bytes = concat([new Uint8Array(FRAME_HEADER_BYTES), gzip.pack(plain)]);
+  const draft = {
+    ...draftOfBytes(bytes, 1, NOW, NO_PRODUCER),
+    codec: GZIP_CODEC,
+    rawLength: plain.length,
+  };
+  const [, body] = kafkaBatchOf(stored(draft), watched) ?? [];
+  const [fetched] = readKafkaRecords(body as Uint8Array, NOW, gzip, 1 << 20) ?? [];
+  for (const each of [read, fetched])
+    expect(Buffer.from(each?.value ?? []).equals(value)).toBe(true);
+  expect(unpacked.map(({ length }) => length)).toEqual([0, 0]);
 });
 
 test("batches that are copied together have the same bytes as one by one", async () => {
@@ -187,9 +257,9 @@ test("an answer ends before decompressed batches exceed its size", () => {
     value: new Uint8Array(400_000),
   };
   const entries = Array(500).fill(produced(bodyFor([record], true)));
-  expect([1, 1_000_000].map((most) => (batchesOf(entries, gzip, most) as []).length)).toEqual([
-    1, 2,
-  ]);
+  expect(
+    [1, 1_000_000].map((most) => (withoutPauses(batchesOf(entries, gzip, most)) as []).length),
+  ).toEqual([1, 2]);
 });
 
 test("a batch with too many headers is refused, however small it is", () => {

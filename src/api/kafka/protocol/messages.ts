@@ -2,7 +2,7 @@
 // on the wire. Decoders take the bytes after it, and throw MalformedMessage.
 
 import { decodeUtf8Lossy } from "../../../core/base/encoding/utf8.ts";
-import { type Steps, withoutPauses } from "../../../core/state/steps.ts";
+import { type Steps, withoutPauses } from "../../../core/base/steps.ts";
 import { ApiVersions } from "./cluster-apis.ts";
 import {
   type Api,

@@ -6,7 +6,7 @@
 
 import { EMPTY_BYTES, hexOf, putId } from "../../../core/base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../core/base/encoding/utf8.ts";
-import { type Steps, withoutPauses } from "../../../core/state/steps.ts";
+import { type Steps, withoutPauses } from "../../../core/base/steps.ts";
 import {
   type LengthBytes,
   lengthOf,

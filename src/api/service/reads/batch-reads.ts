@@ -3,6 +3,7 @@
 
 import type { Fault } from "../../../core/base/faults.ts";
 import { millis, type Offset, type WallMs } from "../../../core/base/ids.ts";
+import type { Steps } from "../../../core/base/steps.ts";
 import type { Entry } from "../../../core/entries/entry.ts";
 import type { FetchedBatch } from "../../../core/entries/joining/joined-batch.ts";
 import type { RecordBounds, TopicPlace } from "../../../core/entries/topics.ts";
@@ -74,7 +75,8 @@ export class BatchReads {
     if (answer.kind === "fetched") {
       // A client that gets no batch for a time begins at the end, and must not skip held records.
       const held = isByTime && answer.isHeld ? answer.nextOffset : undefined;
-      return this.batchesOf(held === undefined ? answer : { ...answer, endOffset: held }, bytesMax);
+      const found = held === undefined ? answer : { ...answer, endOffset: held };
+      return this.#node.slices.run(this.batchesOf(found, bytesMax));
     }
     const fault = faultOf(answer);
     // No batch has this time or a later one, so the read begins at the end.
@@ -103,7 +105,7 @@ export class BatchReads {
       const answer = await this.#node.fetch(caller, what);
       if (answer.kind !== "fetched") return faultOf(answer);
       time = {};
-      const batches = this.batchesOf(answer, bytesMax);
+      const batches = await this.#node.slices.run(this.batchesOf(answer, bytesMax));
       if (batches.kind === "fault") return batches.fault;
       from = offsetAfter(batches) ?? from;
       // With `await`, the entries would stay in memory while the client is slow.
@@ -135,11 +137,11 @@ export class BatchReads {
     return bytesMax === 0 ? fetchBytesMax : Math.min(bytesMax, readBytesMax);
   }
 
-  batchesOf(
+  *batchesOf(
     { entries, endOffset, startOffset, nextOffset }: PartitionEntries<FetchedBatch>,
     bytesMax: number,
-  ): Batches | Faulted {
-    const batches = batchesOf(entries, this.#packing, bytesMax);
+  ): Steps<Batches | Faulted> {
+    const batches = yield* batchesOf(entries, this.#packing, bytesMax);
     if (!Array.isArray(batches)) return { kind: "fault", fault: batches };
     const response = { kind: "batches", batches, startOffset, endOffset } as const;
     const isWhole = batches.length === entries.length;

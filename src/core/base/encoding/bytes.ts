@@ -142,3 +142,16 @@ export function zeros(length: number): Uint8Array[] {
   if (left > 0) parts.push(ZEROS.subarray(0, left));
   return parts;
 }
+
+/** Less is not worth freeing early. */
+const FREED_BYTES_MIN = 32 * 1024;
+
+/**
+ * Frees the memory of bytes that the caller has just made, which empties all views of it. The collector
+ * would let several copies of a large record pile up. An array in a slab or a pool is less than half
+ * of its buffer, and stays.
+ */
+export function freeIfOwn({ buffer, length }: Uint8Array): void {
+  if (length >= FREED_BYTES_MIN && 2 * length > buffer.byteLength)
+    (buffer as ArrayBuffer).transfer(0);
+}

@@ -38,15 +38,30 @@ function maybeAscii(text: string): Uint8Array | null {
   return bytes;
 }
 
+/** V8 would keep a longer text as a chain of its characters. */
+const SHORT_BYTES_MAX = 12;
+
+/** Null for other bytes. PERF: a record may have thousands of headers, and TextDecoder is slow for their names. */
+function maybeShortAscii(bytes: Uint8Array): string | null {
+  if (bytes.length > SHORT_BYTES_MAX) return null;
+  let text = "";
+  for (let at = 0; at < bytes.length; at++) {
+    const code = bytes[at] as number;
+    if (code >= 0x80) return null;
+    text += String.fromCharCode(code);
+  }
+  return text;
+}
+
 /** Invalid bytes become U+FFFD. */
 export function decodeUtf8Lossy(bytes: Uint8Array): string {
-  return lossyDecoder.decode(bytes);
+  return maybeShortAscii(bytes) ?? lossyDecoder.decode(bytes);
 }
 
 /** Null if the bytes are not valid UTF-8. */
 export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
-    return decoder.decode(bytes);
+    return maybeShortAscii(bytes) ?? decoder.decode(bytes);
   } catch {
     return null;
   }

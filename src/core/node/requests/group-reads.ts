@@ -126,15 +126,30 @@ export function placesOf({ topics }: State, ids: readonly PartitionId[]): Partit
   return places;
 }
 
+type OffsetInfo = GroupInfo["offsets"][number];
+type Writable<Type> = { -readonly [Name in keyof Type]: Type[Name] };
+
 function infoOf(state: State, view: Selected): GroupInfo {
   const { name, generation, timestamp } = view.group;
   const members = generation.members.map(({ id, instance, topics, partitions }) => {
     return { id, instance, topics, partitions: placesOf(state, partitions) };
   });
-  const offsets: GroupInfo["offsets"][number][] = [];
+  const offsets: OffsetInfo[] = [];
   for (const stored of view.offsets) {
     const place = state.topics.placeOf(stored.partition);
-    if (place !== null) offsets.push(Object.assign({ id: stored.partition }, stored, place));
+    if (place === null) continue;
+    // PERF: a group may have 200,000 offsets, and a spread is several times slower.
+    const { partition: id, offset, metadata, leaderEpoch, negative } = stored;
+    const info: Writable<OffsetInfo> = {
+      id,
+      topic: place.topic,
+      partition: place.partition,
+      offset,
+      metadata,
+    };
+    if (leaderEpoch !== undefined) info.leaderEpoch = leaderEpoch;
+    if (negative !== undefined) info.negative = negative;
+    offsets.push(info);
   }
   offsets.sort((a, b) => a.id - b.id);
   const { number, protocol, former } = generation;

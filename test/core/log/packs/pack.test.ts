@@ -11,6 +11,7 @@ import { correctedPack } from "../../../../src/backup/offline/salvage/pack-repai
 import { addRecords, type LogRecord } from "../../../../src/client/reads/reader.ts";
 import { concat, readU32, writeU32 } from "../../../../src/core/base/encoding/bytes.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
+import { withoutPauses } from "../../../../src/core/base/steps.ts";
 import type { Entry } from "../../../../src/core/entries/entry.ts";
 import type { JoinedBatch, JoinFormat } from "../../../../src/core/entries/joining/joined-batch.ts";
 import { readKafkaHead } from "../../../../src/core/entries/kafka-batch.ts";
@@ -182,7 +183,7 @@ describe("a ready batch", () => {
         const stored = served(entries, "stored", false) as JoinedBatch;
         codecs.add(readKafkaHead(stored.body).compression);
         const sent = (batches: readonly (Entry | JoinedBatch)[]) =>
-          batchesOf(batches, SIM_PACKING, Infinity) as ReadBatch[];
+          withoutPauses(batchesOf(batches, SIM_PACKING, Infinity)) as ReadBatch[];
         expect(recordsOf(sent([stored]))).toBe(recordsOf(sent(entries)));
       }),
     );
@@ -191,7 +192,7 @@ describe("a ready batch", () => {
 
   test("is malformed for the client if it is cut off as stored", () => {
     const stored = served(entriesOf(events(40)), "stored", false) as JoinedBatch;
-    const [batch] = batchesOf([stored], SIM_PACKING, Infinity) as [ReadBatch];
+    const [batch] = withoutPauses(batchesOf([stored], SIM_PACKING, Infinity)) as [ReadBatch];
     for (let length = 0; length < batch.body.length; length++) {
       const cut = { ...batch, body: batch.body.subarray(0, length) };
       expect(addRecords([], cut, 0, null, 0)).toBeInstanceOf(Malformed);

@@ -1,6 +1,7 @@
 // Kafka's APIs for the access rules in the log. Until those are enabled, they answer as Kafka does
 // without an authorizer: MirrorMaker then copies no rules of another cluster.
 
+import type { Steps } from "../../../../core/base/steps.ts";
 import {
   type AccessChange,
   type AccessRule,
@@ -11,7 +12,6 @@ import {
   RESOURCE_TYPES,
   subjectOfRule,
 } from "../../../../core/entries/access.ts";
-import type { Steps } from "../../../../core/state/steps.ts";
 import { GRANT, LIST_RIGHTS, type Need } from "../../../service/access.ts";
 import { coversName } from "../../../service/rights/matching.ts";
 import { validateNewRule } from "../../../service/rights/validation.ts";

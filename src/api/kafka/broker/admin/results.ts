@@ -6,7 +6,6 @@ import {
   type TopicInfo,
   validateTopicName,
 } from "../../../../core/entries/topics.ts";
-import { inChunks } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Api, RequestOf } from "../../protocol/schema.ts";
 import { isReserved } from "../built-in-topics.ts";
@@ -23,6 +22,8 @@ import {
 
 /** The changes of one request that are in progress together. They share an fsync. */
 const CHANGES_AT_ONCE = 100;
+/** The node applies them in one step, so they also end at this many partitions. */
+const PARTITIONS_AT_ONCE = 10_000;
 
 export const REPEATED: Result = refused(ERROR.invalidRequest, "the request names it twice");
 const RESERVED = refused(
@@ -81,6 +82,7 @@ export async function resultsOf<Item, Name extends object>(
   items: Iterable<Item>,
   nameOf: (item: Item) => Name,
   act: (item: Item) => Result | Promise<Result>,
+  countPartitions: (item: Item) => number = () => 0,
 ): Promise<(Name & Result)[]> {
   const named = new Map<string, { item: Item; isRepeated: boolean }>();
   await slices.each(items, (item) => {
@@ -88,12 +90,18 @@ export async function resultsOf<Item, Name extends object>(
     named.set(key, { item, isRepeated: named.has(key) });
   });
   const results: (Name & Result)[] = [];
-  for (const chunk of inChunks([...named.values()], CHANGES_AT_ONCE)) {
-    if (results.length > 0) await slices.pause();
-    const begun = chunk.map(async ({ item, isRepeated }) => {
-      return { ...nameOf(item), ...(isRepeated ? REPEATED : await act(item)) };
-    });
-    results.push(...(await Promise.all(begun)));
+  let begun: Promise<Name & Result>[] = [];
+  let partitions = 0;
+  for (const { item, isRepeated } of named.values()) {
+    if (begun.length >= CHANGES_AT_ONCE || partitions >= PARTITIONS_AT_ONCE) {
+      results.push(...(await Promise.all(begun)));
+      [begun, partitions] = [[], 0];
+      await slices.pause();
+    }
+    const result = async () => ({ ...nameOf(item), ...(isRepeated ? REPEATED : await act(item)) });
+    begun.push(result());
+    partitions += Math.max(0, countPartitions(item));
   }
+  results.push(...(await Promise.all(begun)));
   return results;
 }

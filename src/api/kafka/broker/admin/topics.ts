@@ -98,7 +98,7 @@ async function createTopics(
   const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
   const clusterSettings = withStandards(call.service.settings.known);
   const standard = newSettingsIn(clusterSettings);
-  const results = await resultsOf(call, topics, byName, async (topic) => {
+  const create = async (topic: NewTopic) => {
     const { name } = topic;
     if (topics.length > CREATIONS_MAX)
       return refused(ERROR.policyViolation, "too many topics in one request");
@@ -126,7 +126,12 @@ async function createTopics(
       replicationFactor: cluster.replicas.length,
       configs: LazyList.for(() => topicConfigsOf(settings, defaults)),
     };
-  });
+  };
+  const results = await resultsOf(call, topics, byName, create, ({ numPartitions, assignments }) =>
+    numPartitions === -1
+      ? assignments.length || clusterSettings["topic-partitions"]
+      : numPartitions,
+  );
   const created = results.filter(({ errorCode }) => errorCode === ERROR.none);
   const after = await currentTopics(call, namesIn({ topics: created }));
   return {
@@ -174,7 +179,7 @@ async function createPartitions(
   known: Catalogue,
   call: Call,
 ): Promise<Reply<typeof CreatePartitions>> {
-  const results = await resultsOf(call, topics, byName, async ({ name, count, assignments }) => {
+  const grow = async ({ name, count, assignments }: (typeof topics)[number]): Promise<Result> => {
     const topic = topicToChange(name, known);
     if ("errorCode" in topic) return topic;
     const before = topic.partitions.length;
@@ -191,8 +196,8 @@ async function createPartitions(
     // Another client has just added more partitions.
     const isOvertaken = result.errorCode === ERROR.invalidConfig;
     return isOvertaken ? { ...result, errorCode: ERROR.invalidPartitions } : result;
-  });
-  return { results };
+  };
+  return { results: await resultsOf(call, topics, byName, grow, ({ count }) => count) };
 }
 
 async function deleteTopics(
@@ -222,6 +227,8 @@ async function deleteTopics(
       if (only && result.errorCode === ERROR.unknownTopicOrPartition) return UNKNOWN_ID;
       return { ...result, name, topicId: topicIdOf(known.cluster, topic) };
     },
+    ({ name, topicId }) =>
+      (known.topics.get(name ?? "") ?? byId.get(topicId))?.partitions.length ?? 0,
   );
   return { responses };
 }

@@ -4,8 +4,8 @@
 //
 // A session belongs to its connection, which has at most one. So no other client can name it.
 
+import type { Steps } from "../../../../core/base/steps.ts";
 import { TOPIC_NAME_MAX } from "../../../../core/entries/topics.ts";
-import type { Steps } from "../../../../core/state/steps.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Fetch } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";

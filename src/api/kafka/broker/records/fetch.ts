@@ -4,6 +4,7 @@
 
 import type { Fault } from "../../../../core/base/faults.ts";
 import type { Offset, PartitionId } from "../../../../core/base/ids.ts";
+import type { Steps } from "../../../../core/base/steps.ts";
 import { abortedRangeIn } from "../../../../core/entries/abort-list.ts";
 import { type Entry, KAFKA_CODEC, spanOf } from "../../../../core/entries/entry.ts";
 import {
@@ -25,7 +26,6 @@ import type {
   FetchPart,
   PartitionEntries,
 } from "../../../../core/ports/client-requests.ts";
-import type { Steps } from "../../../../core/state/steps.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { Caller } from "../../../service/caller.ts";
 import { NO_MEMORY, sizeOf } from "../../../service/memory/charged-reads.ts";
@@ -204,7 +204,7 @@ class LongPoll {
     for (const { part, result } of early) {
       const reading = byId.get(part.partition as number);
       if (reading?.next === part.from && reading.isolation === part.isolation)
-        this.#take(reading, result);
+        await this.#slices.run(this.#take(reading, result));
     }
     if (this.#bytes === 0) this.#call.responses.release();
     if (2 * this.#bytes >= this.#bytesMax) return;
@@ -306,7 +306,8 @@ class LongPoll {
       }
       const parts = readings.map((reading, nth) => waitPartOf(reading, reads.waitPartAt(nth)));
       const answer = await reads.wait(waiter, { parts, bytesMax: this.#bytesMax - this.#bytes });
-      if (answer.kind === "fetched-partitions" || !waiter.isGone) this.#takeAll(readings, answer);
+      if (answer.kind === "fetched-partitions" || !waiter.isGone)
+        await this.#slices.run(this.#takeAll(readings, answer));
     } while (this.#wantsMore && !waiter.isGone && !caller.isGone);
     responses.hurry = null;
     stop();
@@ -322,18 +323,19 @@ class LongPoll {
     const parts = readings.map((reading) => partOf(reading, reading.bytesLeft, false));
     const bytesMax = this.#bytesMax - this.#bytes;
     const answer = await service.node.ask(caller, { kind: "fetch-partitions", parts, bytesMax });
-    this.#takeAll(readings, answer);
+    await this.#slices.run(this.#takeAll(readings, answer));
   }
 
-  #takeAll(readings: readonly Reading[], answer: Answer): void {
+  *#takeAll(readings: readonly Reading[], answer: Answer): Steps<void> {
     if (answer.kind === "fetched-partitions")
-      for (const { nth, result } of answer.parts) this.#take(readings[nth] as Reading, result);
+      for (const { nth, result } of answer.parts)
+        yield* this.#take(readings[nth] as Reading, result);
     else if (this.#bytes > 0 && faultOf(answer) === NO_MEMORY) this.#isComplete = true;
     else for (const reading of readings) this.#failWith(reading, faultOf(answer));
     if (this.#bytes === 0) this.#call.responses.release();
   }
 
-  #take(reading: Reading, result: PartitionEntries<FetchedBatch> | Fault): void {
+  *#take(reading: Reading, result: PartitionEntries<FetchedBatch> | Fault): Steps<void> {
     if (
       "code" in result &&
       (result.code !== "offset-out-of-range" || result.offset < result.startOffset)
@@ -354,12 +356,16 @@ class LongPoll {
       reading.nextEpoch = this.#call.service.status()?.term ?? -1;
     } else {
       const { entries, aborted = [] } = result;
-      entries.every((batch) => {
+      const add = (batch: FetchedBatch): boolean => {
         if (batch.kind === "joined") return this.#addEncoded(reading, batch);
         if (abortedRangeIn({ aborted }, batch) === null)
           return this.#add(reading, batch, !found.isGapless);
         return batch !== entries.at(-1) || this.#addAbortMarker(reading, batch);
-      });
+      };
+      for (const batch of entries) {
+        if (batch.kind !== "joined" && batch.codec !== KAFKA_CODEC) yield unpackedLengthOf(batch);
+        if (!add(batch)) break;
+      }
       this.#copyShort(reading);
       reading.next = result.nextOffset ?? reading.next;
     }

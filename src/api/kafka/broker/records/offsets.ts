@@ -1,8 +1,8 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords. Consumers move their position by these
 // answers, so a majority confirms the leader first.
 
+import type { Steps } from "../../../../core/base/steps.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
-import type { Steps } from "../../../../core/state/steps.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";

@@ -1,10 +1,10 @@
 // What Kafka's tools read about transactions, and how they abort one. A decision takes effect at
 // once, so no transaction is ever in one of Kafka's states between open and complete.
 
-import { type Steps, withoutPauses } from "../../../../core/state/steps.ts";
-import { mapInSteps } from "../../../service/slices.ts";
 import type { PartitionId } from "../../../../core/base/ids.ts";
+import { type Steps, withoutPauses } from "../../../../core/base/steps.ts";
 import { clusterNeed, transactionNeed } from "../../../service/access.ts";
+import { mapInSteps } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import {
@@ -96,10 +96,16 @@ async function listTransactions(
   const all = await readTransactions(call, { ids: null });
   if (typeof all === "number") return all;
   const { slices } = call.service;
-  const [states, producerIds] = [await slices.unique(stateFilters), await slices.unique(producerIdFilters)];
+  const [states, producerIds] = [
+    await slices.unique(stateFilters),
+    await slices.unique(producerIdFilters),
+  ];
   const begunBefore = durationFilter < 0 ? Infinity : call.clock.wall() - durationFilter;
   return {
-    unknownStateFilters: await slices.filter(stateFilters, (state) => !KAFKA_STATES.includes(state)),
+    unknownStateFilters: await slices.filter(
+      stateFilters,
+      (state) => !KAFKA_STATES.includes(state),
+    ),
     transactionStates: all
       .filter(({ phase }) => states.size === 0 || states.has(STATES[phase]))
       .filter(({ producerId }) => producerIds.size === 0 || producerIds.has(producerId))
