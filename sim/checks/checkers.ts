@@ -28,6 +28,7 @@ import { TrialStarts } from "./disk/trial-starts.ts";
 import { UnmountedDisks } from "./disk/unmounted-disks.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { ClientHistory } from "./history/client-history.ts";
+import { KeyedAppends } from "./history/keyed-appends.ts";
 import { UndoneRemovals } from "./history/undone-removals.ts";
 import { KafkaResponses } from "./kafka/kafka-responses.ts";
 import { readOldHistory } from "./old-history.ts";
@@ -83,6 +84,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     truth,
     ...safetyCheckersOfLog(plan, truth),
     new ClientHistory(truth, values),
+    new KeyedAppends(truth),
     ...(plan.options.hasScheduledBackups ? [new UndoneRemovals(truth)] : []),
     // Outcomes: after the faults have stopped.
     new Progress(truth),

@@ -149,6 +149,10 @@ export const PROPERTIES = {
   "lost-write": "An acknowledged append is in the log, at the offset that was acknowledged.",
   "inconsistent-offsets": "All readers see the same record at an offset, at any time.",
   duplicate: "An append is in the log at most once.",
+  "key-stored-once":
+    "Within its window, one request is stored for an idempotency key, and only once.",
+  "key-answer":
+    "An append with an idempotency key is told where its own records are, and a repeat the same.",
   "living-stay": "A producer, a transactional id or a group is forgotten only when it may be.",
   "aborted-append": "An append that was refused is not in the log.",
   phantom: "Every record in the log was appended by a client.",

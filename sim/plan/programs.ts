@@ -42,6 +42,8 @@ export const TRANSACTION_FAULTS = [
 export const WORKERS_PREFIX = "jobs-";
 /** The program "fenced-writer" checks its records itself too, so its topic has that prefix. */
 export const FENCED_TOPIC = "jobs-fenced";
+/** The records of "repeating-callers" have their own checker. */
+export const KEYED_TOPIC = "jobs-keyed";
 /**
  * What a worker's handler does with a record. "flaky": it throws at the first attempt.
  * "catches-transaction": its first transaction fails, and it returns whenever one does.
@@ -141,6 +143,13 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("kafka-logins"), ...common }),
   /** Each time it fences FENCED_TOPIC, appends, and moves a cursor. The plan must declare that topic. */
   z.strictObject({ kind: z.literal("fenced-writer"), ...common }),
+  /** Creates KEYED_TOPIC. Each time it appends with a new idempotency key, and repeats earlier requests. */
+  z.strictObject({
+    kind: z.literal("repeating-callers"),
+    ...common,
+    partitions: z.int().min(1).default(2),
+    windowMs: z.int().min(1).default(120_000),
+  }),
   /** Each time it restores a topic, in runs that are killed or overlap, while a client tries to use it. */
   z.strictObject({ kind: z.literal("topic-restorer"), ...common }),
   /** Takes a backup by hand at any member, keeps it for good, and then deletes or empties its topic. */

@@ -1,7 +1,7 @@
 // Which batches a node may acknowledge with the offset of a stored one.
 
 import { expect, test } from "vitest";
-import { isSameBatch } from "../../sim/checks/answers/topic-answers.ts";
+import { isSameBatch, isSameRequest } from "../../sim/checks/answers/topic-answers.ts";
 import { KAFKA_PRODUCER_MIN } from "../../src/core/entries/record-batch.ts";
 
 test("only a Kafka producer's retry with the same sequence may have other bytes", () => {
@@ -18,4 +18,14 @@ test("other bytes under the sequence of a producer that is not kafkajs are no re
   const stored = { bodyCrc: 1, producerId: 2 ** 51, epoch: 0, sequence: 5 };
   expect(isSameBatch(stored, stored, true)).toBe(true);
   expect(isSameBatch(stored, { ...stored, bodyCrc: 2 }, true)).toBe(false);
+});
+
+test("a repeat may be divided otherwise than the first request, but has its key and digest", () => {
+  const idempotency = { keyHash: "ab", digest: 1, partitions: 2 };
+  const sent = (other = {}) => ({ idempotency: { ...idempotency, partitions: 3, ...other } });
+  expect(isSameRequest({ idempotency }, sent(), 2)).toBe(true);
+  expect(isSameRequest({ idempotency }, sent(), 3)).toBe(false);
+  expect(isSameRequest({ idempotency }, sent({ digest: 2 }), 2)).toBe(false);
+  expect(isSameRequest({ idempotency }, sent({ keyHash: "cd" }), 2)).toBe(false);
+  expect(isSameRequest({}, sent(), undefined)).toBe(false);
 });

@@ -191,7 +191,13 @@ export class TopicAnswers {
     if (topic === undefined || head === null || draft.kind !== "records") return;
     const says = `${node} acknowledges records for ${placeOf(topic)} at offset ${offset}, entry ${index}`;
     const version = this.#model.topicAt(topic.name, index);
-    const partition = version === null ? null : partitionIn(version, topic);
+    // A repeat is told how the first request was divided, which may be before the topic grew.
+    const isRepeat = duplicate && draft.idempotency !== undefined;
+    const place = isRepeat ? { ...topic, partition: answer.partition ?? 0 } : topic;
+    const partition = version === null ? null : partitionIn(version, place);
+    const isSame = isRepeat
+      ? isSameRequest(head, draft, answer.splitAmong)
+      : head.partition?.count === draft.count && isSameBatch(head, draft, duplicate);
     if (head.partition?.id !== partition?.id || head.partition?.offset !== offset) {
       const own = partition === null ? "does not exist" : `is ${describePartition(partition)}`;
       this.#found(
@@ -203,7 +209,7 @@ export class TopicAnswers {
     } else if (answer.partition !== partition?.ordinal) {
       const second = `it names partition ${answer.partition} instead of ${partition?.ordinal}`;
       this.#found("partition-owned", node, says, second);
-    } else if (head.partition?.count !== draft.count || !isSameBatch(head, draft, duplicate)) {
+    } else if (!isSame) {
       const other = duplicate ? ", as a duplicate" : "";
       this.#found(
         "promise-answer",
@@ -475,6 +481,18 @@ export function isSameBatch(stored: BatchIdentity, sent: BatchIdentity, isRetry:
   if (!isRetry || sent.producerId < KAFKA_PRODUCER_MIN || isOrdinaryProducer(sent.producerId))
     return false;
   return (["producerId", "epoch", "sequence"] as const).every((key) => stored[key] === sent[key]);
+}
+
+type Keyed = Pick<EntryHead, "idempotency">;
+
+/** A repeat has the key and the digest of the stored request, and learns among how many partitions that was divided. */
+export function isSameRequest(
+  { idempotency: stored }: Keyed,
+  { idempotency: sent }: Keyed,
+  splitAmong: number | undefined,
+): boolean {
+  if (stored === undefined || stored.partitions !== splitAmong) return false;
+  return stored.keyHash === sent?.keyHash && stored.digest === sent.digest;
 }
 
 function placeOf({ name, partition, hash }: TopicPlace): string {

@@ -7,6 +7,7 @@ import type { NodeId } from "../../../src/core/base/ids.ts";
 import { encodeCompacted } from "../../../src/core/node/wire/compaction-wire.ts";
 import { encodeCompare } from "../../../src/core/node/wire/compare-wire.ts";
 import { encodeDigest } from "../../../src/core/node/wire/digest-wire.ts";
+import { encodeForward } from "../../../src/core/node/wire/forward-wire.ts";
 import { encodeFrame } from "../../../src/core/node/wire/frame-wire.ts";
 import { RouteBytes } from "../../../src/core/node/wire/head.ts";
 import { encodeRaft } from "../../../src/core/node/wire/raft-wire.ts";
@@ -64,7 +65,7 @@ const AFTER_CHECKSUM = 8;
 
 function findDifference(frame: FrozenBytes, decoded: PeerMessage): string | null {
   // The order of the keys in JSON means nothing.
-  if (decoded.kind === "forward") {
+  if (decoded.kind === "forward" && decoded.message.kind !== "forward-records") {
     const text = decodeUtf8Lossy(frame);
     return difference(decoded.message, JSON.parse(text.slice(text.indexOf('{"kind"'))), "message");
   }
@@ -75,7 +76,7 @@ function findDifference(frame: FrozenBytes, decoded: PeerMessage): string | null
   return at === frame.length ? null : `${frame.length} bytes become ${at}`;
 }
 
-function encode(decoded: Exclude<PeerMessage, { kind: "forward" }>): Uint8Array[] {
+function encode(decoded: PeerMessage): Uint8Array[] {
   const route = new RouteBytes(decoded.route);
   switch (decoded.kind) {
     case "hello":
@@ -85,6 +86,8 @@ function encode(decoded: Exclude<PeerMessage, { kind: "forward" }>): Uint8Array[
       const wallMs = message.kind === "append-reply" ? message.wallMs : undefined;
       return encodeRaft(route, message, undefined, wallMs);
     }
+    case "forward":
+      return encodeForward(route, decoded.message);
     case "snapshot":
       return encodeSnapshot(route, decoded.message);
     case "transfer":

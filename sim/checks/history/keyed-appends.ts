@@ -1,0 +1,123 @@
+// Compares the answers to appends with idempotency keys with the records in the log. It knows nothing of
+// hashes or tables: each value names its key, its variant and its place in the request.
+
+import type { KeyedAppend } from "../../clients/history.ts";
+import { describeValue } from "../../observe/format.ts";
+import { KEYED_TOPIC } from "../../plan/programs.ts";
+import { Checker } from "../checker.ts";
+import type { GroundTruth } from "../ground-truth.ts";
+import { type Finding, firstOf, violated } from "../violation.ts";
+
+export interface KeyedRecord {
+  readonly partition: number;
+  readonly offset: number;
+  readonly index: number;
+  /** KEY/VARIANT/POSITION */
+  readonly value: string;
+}
+
+export interface KeyedLog {
+  /** In the order of their entries. */
+  readonly records: readonly KeyedRecord[];
+  /** The log time of each entry, from index 1 on. */
+  readonly times: readonly number[];
+  readonly windowMs: number;
+}
+
+export class KeyedAppends extends Checker {
+  readonly #truth: GroundTruth;
+
+  constructor(truth: GroundTruth) {
+    super();
+    this.#truth = truth;
+  }
+
+  atEnd(): void {
+    const { committed, contents, topics, state } = this.#truth;
+    const topic = topics.topicAt(KEYED_TOPIC, Infinity);
+    if (topic === null || !state.isDefined) return;
+    const records = topic.partitions.flatMap((model) =>
+      contents.of(model).map(({ partition, offset, value }) => {
+        const index = model.batches.find(({ end }) => offset < end)?.index ?? 0;
+        return { partition, offset, index, value: new TextDecoder().decode(value) };
+      }),
+    );
+    records.sort((a, b) => a.index - b.index);
+    const times = committed.heads.map(({ timestamp }) => timestamp);
+    const windowMs = topic.settings.idempotencyWindowMs ?? Infinity;
+    this.report(checkKeyedAppends(this.stage.history.keyedAppends, { records, times, windowMs }));
+  }
+}
+
+/** The first violation, or null. */
+export function checkKeyedAppends(calls: readonly KeyedAppend[], log: KeyedLog): Finding | null {
+  const byKey = Map.groupBy(log.records, ({ value }) => value.split("/")[0]);
+  const answers = new Map<KeyedRecord, string>();
+  return (
+    firstOf(byKey.values(), (records) => checkStored(records, log)) ??
+    firstOf(calls, (call) => checkAnswer(call, byKey.get(call.key) ?? [], answers))
+  );
+}
+
+const isFirst = ({ value }: KeyedRecord): boolean => value.endsWith("/0");
+
+/** A request is stored only after the window of the last one with its key, and none of its records twice. */
+function checkStored(
+  records: readonly KeyedRecord[],
+  { times, windowMs }: KeyedLog,
+): Finding | null {
+  const firsts = records.filter(isFirst);
+  const early = firstOf(firsts.entries(), ([nth, record]) => {
+    const before = firsts[nth - 1];
+    if (before === undefined) return null;
+    // If log time is set back, the window counts from there.
+    const between = times.slice(before.index - 1, record.index);
+    const passedMs = (between.at(-1) ?? 0) - between.reduce((a, b) => Math.min(a, b));
+    if (passedMs >= windowMs) return null;
+    const second = `${describeValue(record)} follows after ${passedMs} ms; the window has ${windowMs}`;
+    return violated("key-stored-once", `the log has ${describeValue(before)}`, second);
+  });
+  const copies = Map.groupBy(records, ({ value }) => value);
+  return (
+    early ??
+    firstOf(copies, ([value, { length }]) => {
+      const requests = copies.get(value.replace(/\d+$/, "0"))?.length ?? 0;
+      const second = `its request was stored ${requests} times`;
+      return length > requests
+        ? violated("key-stored-once", `the log has ${value} ${length} times`, second)
+        : null;
+    })
+  );
+}
+
+/** `answers` has the answer that each stored request has got so far. */
+function checkAnswer(
+  { key, variant, count, answer }: KeyedAppend,
+  records: readonly KeyedRecord[],
+  answers: Map<KeyedRecord, string>,
+): Finding | null {
+  const says = `variant ${variant} of ${key} is answered with ${describeValue(answer)}`;
+  const at = (partition: number, offset: number) =>
+    records.find((each) => each.partition === partition && each.offset === offset);
+  const isOwn = (record?: KeyedRecord) => record?.value.startsWith(`${key}/${variant}/`) === true;
+  if ("reusedAt" in answer) {
+    const found = at(answer.reusedAt.partition, answer.reusedAt.offset);
+    if (found !== undefined && isFirst(found) && !isOwn(found)) return null;
+    return violated(
+      "refusal-true",
+      says,
+      `that place has ${found?.value ?? "no record of the key"}`,
+    );
+  }
+  const named = answer.parts.flatMap(({ partition, offset, count: length }) =>
+    Array.from({ length }, (_, nth) => at(partition, offset + nth)),
+  );
+  const values = named.map((each) => each?.value);
+  const first = named.find((each) => each !== undefined && isFirst(each));
+  if (first === undefined || !named.every(isOwn) || new Set(values).size !== count)
+    return violated("key-answer", says, `those places have ${values}`);
+  const given = JSON.stringify(answer.parts);
+  const earlier = answers.get(first) ?? given;
+  answers.set(first, earlier);
+  return given === earlier ? null : violated("key-answer", says, `another call got ${earlier}`);
+}
