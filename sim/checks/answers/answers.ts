@@ -17,7 +17,12 @@ import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { GroupAnswers } from "../answers/groups.ts";
 import { contradict, REST_ON_LOG } from "../answers/refusals.ts";
-import { isAboutTopics, isSameBatch, type TopicAnswers } from "../answers/topic-answers.ts";
+import {
+  isAboutTopics,
+  isSameBatch,
+  isSameRequest,
+  type TopicAnswers,
+} from "../answers/topic-answers.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
@@ -250,9 +255,12 @@ export class Answers extends Checker {
       const isRewritten = topic !== undefined && draft.control !== undefined;
       if (isRewritten) return;
       const isSame =
-        isSameBatch(head, draft, answer.duplicate) ||
-        isCompleted(draft, head, this.#safety.committed.heads);
-      if (!isSame || draft.count !== recordCount(head)) {
+        answer.duplicate && draft.idempotency !== undefined
+          ? isSameRequest(head, draft, answer.splitAmong)
+          : draft.count === recordCount(head) &&
+            (isSameBatch(head, draft, answer.duplicate) ||
+              isCompleted(draft, head, this.#safety.committed.heads));
+      if (!isSame) {
         const sent = `the append was of ${draft.count} records with crc ${draft.bodyCrc.toString(16)}`;
         this.#found(
           "promise-answer",
