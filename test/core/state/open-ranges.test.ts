@@ -43,7 +43,7 @@ test("after any changes and truncations, each entry has its open transactions in
   );
 });
 
-test("aborted ranges share one array, and a truncation or an open commit hides the newest", () => {
+test("an aborted range counts once it is committed, and not after a truncation", () => {
   const history = new History();
   const ranges = new TransactionRanges(history, []);
   const id = 1 as PartitionId;
@@ -55,10 +55,7 @@ test("aborted ranges share one array, and a truncation or an open commit hides t
     const head = { transaction: "records", producerId: 7, partition: { id, offset } };
     return ranges.abortedRangeOf(head as EntryHead) !== null;
   };
-  const record = vi.spyOn(history, "record");
   for (const first of [0, 2, 4]) abort(first);
-  const arrays = record.mock.calls.flatMap(([, value]) => Object(value).shared?.length ?? []);
-  expect(arrays).toEqual([3, 3, 3]);
   history.commit(2 as LogIndex);
   expect([0, 2, 4].map(isAborted)).toEqual([true, true, false]);
   history.truncate(3 as LogIndex);

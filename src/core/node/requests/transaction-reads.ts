@@ -31,7 +31,7 @@ export function transactionsAnswer(
 
 function infoOf(state: State, producer: TransactionalProducer): TransactionInfo {
   const { id, producerId, epoch, phase, timeoutMs, timestamp, offsets } = producer;
-  const partitions = placesOf(state, producer.partitions).map((place) => {
+  const partitions = placesOf(state, producer.partitions.toArray()).map((place) => {
     const own = state.topics.ranges.findOpen(place.id, producerId);
     return { ...place, firstOffset: own?.firstOffset ?? null };
   });

@@ -21,6 +21,7 @@ import {
   type ProducerEpoch,
   type TransactionPhase,
 } from "../../entries/transactions.ts";
+import { SharedList } from "../shared-list.ts";
 import type { Steps } from "../steps.ts";
 import type { OpenRange } from "./open-ranges.ts";
 import type { DecidedRange, PartitionRanges } from "./ranges.ts";
@@ -36,7 +37,7 @@ export interface TransactionalProducer extends ProducerEpoch {
   readonly index: LogIndex;
   readonly timestamp: WallMs;
   /** Of the open transaction. Some may be of topics that were deleted since. */
-  readonly partitions: readonly PartitionId[];
+  readonly partitions: SharedList<PartitionId>;
   readonly offsets: readonly PendingOffsets[];
 }
 
@@ -56,6 +57,7 @@ export interface TransactionsCheckpoint {
 export const NO_TRANSACTIONS: TransactionsCheckpoint = { producers: [], markers: [], ranges: [] };
 
 const pair = { producerId: count(), epoch: count() };
+const partitionIds = list(count<PartitionId>());
 const producer = record<TransactionalProducer>({
   id: text,
   ...pair,
@@ -64,7 +66,10 @@ const producer = record<TransactionalProducer>({
   phase: oneOf("empty", "open", "committed", "aborted"),
   index: count(),
   timestamp: count(),
-  partitions: list(count()),
+  partitions: {
+    write: (writer, ids) => partitionIds.write(writer, ids.toArray()),
+    read: (reader) => new SharedList([...partitionIds.read(reader)]),
+  },
   offsets: list(record({ group: text, offsets: OFFSETS })),
 });
 const marker = record<Marker>({ ...pair, partition: count(), outcome: OUTCOME, index: count() });

@@ -13,7 +13,6 @@ import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import {
   type AbortList,
   byProducerAndOffset,
-  findRange,
   LIST_OFFSETS_MAX,
   listOffsetOf,
 } from "../../entries/abort-list.ts";
@@ -22,6 +21,7 @@ import type { AbortedRange } from "../../entries/transactions.ts";
 import { assertFits } from "../contradiction.ts";
 import { type History, Versioned, VersionedMap } from "../history.ts";
 import { ROW_BYTES } from "../row-bytes.ts";
+import { SharedList } from "../shared-list.ts";
 import type { Partition } from "../topic.ts";
 import { type OpenRange, OpenRanges } from "./open-ranges.ts";
 
@@ -45,19 +45,10 @@ export interface PartitionRanges {
 interface Stored extends Omit<PartitionRanges, "open" | "aborted"> {
   readonly open: OpenRanges;
   /** By producer. The ranges of one producer ascend and do not overlap. */
-  readonly aborted: VersionedMap<number, OwnRanges>;
+  readonly aborted: VersionedMap<number, SharedList<DecidedRange>>;
 }
 
-/**
- * The first `length` items of `shared`. PERF: later versions add theirs to the same array. With a copy
- * for each, a producer that aborts in a loop would cost the square of its aborts, in time and in history.
- */
-interface OwnRanges {
-  readonly shared: DecidedRange[];
-  readonly length: number;
-}
-
-const NO_RANGES: OwnRanges = { shared: [], length: 0 };
+const NO_RANGES = new SharedList<DecidedRange>();
 
 export class TransactionRanges {
   readonly #history: History;
@@ -73,7 +64,7 @@ export class TransactionRanges {
     for (const each of ranges) {
       const aborted: Stored["aborted"] = new VersionedMap(history);
       for (const range of each.aborted)
-        aborted.set(range.producerId, withRange(aborted.get(range.producerId), range));
+        aborted.set(range.producerId, (aborted.get(range.producerId) ?? NO_RANGES).append(range));
       const open = new OpenRanges(history);
       for (const range of each.open) open.add(range);
       this.#partitions.set(each.partition, { ...each, open, aborted });
@@ -110,14 +101,15 @@ export class TransactionRanges {
   abortedRangeOf({ transaction, partition, producerId }: EntryHead): AbortedRange | null {
     if (transaction !== "records" || partition === undefined) return null;
     const own = this.#partitions.committed(partition.id)?.aborted.committed(producerId);
-    const { shared, length } = own ?? NO_RANGES;
-    const isAfterAll = partition.offset >= (shared[length - 1]?.endOffset ?? 0);
-    return isAfterAll ? null : findRange(shared, producerId, partition.offset);
+    const range = own?.get(endingBy(own, partition.offset));
+    return range !== undefined && range.firstOffset <= partition.offset ? range : null;
   }
 
   /** Unsorted. */
   abortedIn(id: PartitionId): readonly DecidedRange[] {
-    return this.#partitions.committed(id)?.aborted.committedValues.flatMap(toList) ?? [];
+    return (
+      this.#partitions.committed(id)?.aborted.committedValues.flatMap((own) => own.toArray()) ?? []
+    );
   }
 
   // ---- for the leader: with everything in the log ----
@@ -162,7 +154,7 @@ export class TransactionRanges {
     const stored = this.#partitions.get(id);
     if (stored === undefined) return null;
     const { offset, endMax } = unlistedOf(stored, bounds);
-    const all = endMax > offset ? stored.aborted.values().map(toList) : [];
+    const all = endMax > offset ? stored.aborted.values() : [];
     if (!all.some((own) => endingBy(own, endMax) > endingBy(own, offset))) return null;
     const beginning = (before: number) =>
       all.reduce((sum, own) => sum + beginningBefore(own, before), 0);
@@ -171,7 +163,7 @@ export class TransactionRanges {
     const fits = (more: number) => beginning(offset + 1 + more) <= countMax;
     const end = offset + (fits(length - 1) ? length : Math.max(1, prefixLength(length, fits)));
     const listed = all.flatMap((own) =>
-      own.slice(endingBy(own, offset), beginningBefore(own, end)),
+      own.toArray().slice(endingBy(own, offset), beginningBefore(own, end)),
     );
     return { id, offset, count: end - offset, ranges: listed.sort(byProducerAndOffset) };
   }
@@ -197,11 +189,11 @@ export class TransactionRanges {
     if (stored === undefined || own === null || abortedTo === null) return;
     const { firstOffset } = own;
     const range = { producerId, firstOffset, endOffset: abortedTo, index: this.#history.end };
-    const earlier = stored.aborted.get(producerId);
-    const earlierEnd = earlier?.shared[earlier.length - 1]?.endOffset ?? 0;
+    const earlier = stored.aborted.get(producerId) ?? NO_RANGES;
+    const earlierEnd = earlier.get(earlier.length - 1)?.endOffset ?? 0;
     const isInOrder = earlierEnd <= firstOffset && firstOffset <= abortedTo;
     assert(isInOrder, "the aborted ranges of a producer ascend", id, firstOffset, abortedTo);
-    stored.aborted.set(producerId, withRange(earlier, range));
+    stored.aborted.set(producerId, earlier.append(range));
     this.#count(1);
   }
 
@@ -224,12 +216,11 @@ export class TransactionRanges {
   /** Removes the ranges that end after `from`, and not after `to`. */
   #forget(id: PartitionId, from: number, to: number): void {
     const aborted = this.#partitions.get(id)?.aborted;
-    for (const ranges of aborted?.values().map(toList) ?? []) {
+    for (const ranges of aborted?.values() ?? []) {
       const [first, end] = [endingBy(ranges, from), endingBy(ranges, to)];
       if (first >= end) continue;
-      const kept = ranges.toSpliced(first, end - first);
-      const own = kept.length > 0 ? { shared: kept, length: kept.length } : undefined;
-      aborted?.set((ranges[0] as AbortedRange).producerId, own);
+      const kept = new SharedList(ranges.toArray().toSpliced(first, end - first));
+      aborted?.set((ranges.get(0) as AbortedRange).producerId, kept.length > 0 ? kept : undefined);
       this.#count(kept.length - ranges.length);
     }
   }
@@ -247,32 +238,20 @@ export class TransactionRanges {
   checkpointed(index: LogIndex): PartitionRanges[] {
     const partitions = this.#partitions.values(index).sort((a, b) => a.partition - b.partition);
     return partitions.map((stored) => {
-      const aborted = stored.aborted.values(index).flatMap(toList);
+      const aborted = stored.aborted.values(index).flatMap((own) => own.toArray());
       aborted.sort((a, b) => a.producerId - b.producerId);
       return { ...stored, open: stored.open.all(index), aborted };
     });
   }
 }
 
-/** Valid until the next change. */
-function toList({ shared, length }: OwnRanges): DecidedRange[] {
-  return length === shared.length ? shared : shared.slice(0, length);
-}
-
-function withRange(own: OwnRanges | undefined, range: DecidedRange): OwnRanges {
-  if (own === undefined) return { shared: [range], length: 1 };
-  // After a truncation, the array still has the ranges of the entries that are gone.
-  const shared = toList(own);
-  return { shared, length: shared.push(range) };
-}
-
 /** How many of one producer's ranges end at or before `offset`. */
-function endingBy(own: readonly AbortedRange[], offset: number): number {
-  return prefixLength(own.length, (nth) => (own[nth] as AbortedRange).endOffset <= offset);
+function endingBy(own: SharedList<DecidedRange>, offset: number): number {
+  return prefixLength(own.length, (nth) => (own.get(nth) as AbortedRange).endOffset <= offset);
 }
 
-function beginningBefore(own: readonly AbortedRange[], offset: number): number {
-  return prefixLength(own.length, (nth) => (own[nth] as AbortedRange).firstOffset < offset);
+function beginningBefore(own: SharedList<DecidedRange>, offset: number): number {
+  return prefixLength(own.length, (nth) => (own.get(nth) as AbortedRange).firstOffset < offset);
 }
 
 /** For how many numbers from 0 on `holds` is true, at most `length`. Once false, it stays so. */

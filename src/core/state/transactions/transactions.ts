@@ -36,6 +36,7 @@ import type { GroupTable } from "../groups.ts";
 import { type History, VersionedMap } from "../history.ts";
 import { ROW_BYTES, weighOffset, weighText } from "../row-bytes.ts";
 import type { SettingTable } from "../settings.ts";
+import { SharedList } from "../shared-list.ts";
 import { type Steps, sorted } from "../steps.ts";
 import type { TopicState } from "../topic-state.ts";
 import { UseOrder } from "../use-order.ts";
@@ -59,6 +60,8 @@ export const EPOCH_MAX = 32_766;
 
 export const IDS_FULL: Fault = overloaded("transactional ids");
 
+const NO_PARTITIONS = new SharedList<PartitionId>();
+const NO_MARKERS = new SharedList<Marker>();
 const PHASE_AFTER = { commit: "committed", abort: "aborted" } as const;
 
 type Change<Kind> = Extract<ProducerChange, { kind: Kind }>;
@@ -76,7 +79,7 @@ export class TransactionTable {
   /** The transactional id of each producer id. */
   readonly #ids: VersionedMap<number, string>;
   /** The markers that are owed, by producer id. */
-  readonly #markers: VersionedMap<number, readonly Marker[]>;
+  readonly #markers: VersionedMap<number, SharedList<Marker>>;
 
   constructor(
     history: History,
@@ -101,7 +104,7 @@ export class TransactionTable {
     for (const producer of from.producers) this.#set(producer.id, producer);
     this.idle.sort();
     for (const marker of from.markers)
-      this.#owe(marker.producerId, [...this.#owedBy(marker), marker]);
+      this.#owe(marker.producerId, this.#owedBy(marker).append(marker));
   }
 
   // ---- for readers: committed and unsorted ----
@@ -145,7 +148,7 @@ export class TransactionTable {
   }
 
   owedMarkers(): readonly Marker[] {
-    return this.#markers.size === 0 ? [] : this.#markers.values().flat();
+    return this.#markers.size === 0 ? [] : this.#markers.values().flatMap((own) => own.toArray());
   }
 
   /** Why a batch is refused; null if it may join the producer's transaction. */
@@ -194,8 +197,9 @@ export class TransactionTable {
   #checkRoom(producer: Producer, more: readonly PartitionId[]): Fault | null {
     if (more.includes(DEFAULT_PARTITION))
       return malformed("the topic default has no transactions; create a topic");
-    const all = producer.partitions.concat(more);
-    if (all.length > TRANSACTION_PARTITIONS_MAX && new Set(all).size > TRANSACTION_PARTITIONS_MAX)
+    const { partitions } = producer;
+    const mayExceed = partitions.length + more.length > TRANSACTION_PARTITIONS_MAX;
+    if (mayExceed && new Set(partitions.toArray().concat(more)).size > TRANSACTION_PARTITIONS_MAX)
       return malformed(`a transaction has at most ${TRANSACTION_PARTITIONS_MAX} partitions`);
     if (producer.phase === "open") return null;
     if (this.#open.size >= OPEN_TRANSACTIONS_MAX) return overloaded("open transactions");
@@ -229,11 +233,11 @@ export class TransactionTable {
     if (head.transaction !== "records") {
       const owed = this.#owedBy(head);
       assertFits(
-        owed[0]?.partition === partition && owed[0].outcome === head.transaction,
+        owed.get(0)?.partition === partition && owed.get(0)?.outcome === head.transaction,
         "a marker is owed",
         index,
       );
-      this.#owe(producerId, owed.slice(1));
+      this.#owe(producerId, owed.withoutFirst());
       return;
     }
     const producer = this.latest(this.#ids.get(producerId) ?? "");
@@ -256,7 +260,7 @@ export class TransactionTable {
       assert(isSame(open, after), "a transaction has one epoch", open.id);
       return;
     }
-    for (const partition of open.partitions) {
+    for (const partition of open.partitions.toArray()) {
       const isOpen = this.#topics.ranges.isOpen(partition, open.producerId);
       assert(!isOpen, "a transaction ends in all its partitions", open.id, partition);
     }
@@ -303,8 +307,8 @@ export class TransactionTable {
     const { producerId, epoch } = producer;
     const { index, timestamp } = head;
     const topics = this.#topics;
-    const markers = [...this.#owedBy(producer)];
-    for (const partition of producer.partitions) {
+    const markers = this.#owedBy(producer).toArray();
+    for (const partition of producer.partitions.toArray()) {
       if (!topics.exists(partition)) continue;
       const { startOffset, endOffset } = topics.recordsAt(partition);
       // No abort list would take the range of records that are all trimmed.
@@ -312,7 +316,7 @@ export class TransactionTable {
       topics.ranges.close(partition, producerId, outcome === "abort" && !isGone ? endOffset : null);
       markers.push({ producerId, epoch, partition, outcome, index });
     }
-    this.#owe(producerId, markers);
+    this.#owe(producerId, new SharedList(markers));
     for (const { group, offsets: all } of outcome === "commit" ? producer.offsets : []) {
       const offsets = all.filter(({ partition }) => topics.exists(partition));
       this.#groups.accept({ kind: "commit", group, by: null, offsets }, index, timestamp);
@@ -343,19 +347,17 @@ export class TransactionTable {
 
   topicDeleted(): void {
     for (const owed of this.#markers.values()) {
-      const { producerId } = owed[0] as Marker;
-      this.#owe(
-        producerId,
-        owed.filter(({ partition }) => this.#topics.exists(partition)),
-      );
+      const { producerId } = owed.get(0) as Marker;
+      const left = owed.toArray().filter(({ partition }) => this.#topics.exists(partition));
+      this.#owe(producerId, new SharedList(left));
     }
   }
 
-  #owedBy({ producerId }: ProducerEpoch): readonly Marker[] {
-    return this.#markers.get(producerId) ?? [];
+  #owedBy({ producerId }: ProducerEpoch): SharedList<Marker> {
+    return this.#markers.get(producerId) ?? NO_MARKERS;
   }
 
-  #owe(producerId: number, markers: readonly Marker[]): void {
+  #owe(producerId: number, markers: SharedList<Marker>): void {
     this.#markers.set(producerId, markers.length > 0 ? markers : undefined);
   }
 
@@ -382,7 +384,7 @@ export class TransactionTable {
   }
 
   *checkpointed(index: LogIndex): Steps<TransactionsCheckpoint> {
-    const markers = this.#markers.values(index).flat();
+    const markers = this.#markers.values(index).flatMap((own) => own.toArray());
     return {
       producers: yield* sorted(this.#byId.values(index), (a, b) => a.producerId - b.producerId),
       markers: markers.sort((a, b) => a.producerId - b.producerId),
@@ -407,7 +409,7 @@ function isSame(a: ProducerEpoch | null, b: ProducerEpoch | null): boolean {
 }
 
 function begun(phase: Producer["phase"], { index, timestamp }: EntryHead) {
-  return { phase, index, timestamp, partitions: [], offsets: [] };
+  return { phase, index, timestamp, partitions: NO_PARTITIONS, offsets: [] };
 }
 
 function opened(producer: Producer, head: EntryHead): Producer {
@@ -417,9 +419,9 @@ function opened(producer: Producer, head: EntryHead): Producer {
 }
 
 function withPartitions(producer: Producer, more: readonly PartitionId[]): Producer {
-  const { partitions } = producer;
-  const added = [...new Set(more)].filter((id) => !partitions.includes(id));
-  return added.length === 0 ? producer : { ...producer, partitions: partitions.concat(added) };
+  let { partitions } = producer;
+  for (const id of more) if (!partitions.includes(id)) partitions = partitions.append(id);
+  return partitions === producer.partitions ? producer : { ...producer, partitions };
 }
 
 /** A later offset of a group and partition replaces the earlier one. */
