@@ -40,9 +40,13 @@ export async function isAccepted(call: Promise<unknown>): Promise<boolean> {
   }
 }
 
-/** For the limit of one request. */
+/** For the limit of one request. If memory has lowered it, this finds it within a tenth. */
 export function sendOne(send: (bed: Bed, amount: number) => Promise<unknown>): LimitCase["reach"] {
-  return async (bed, from, to) => ((await isAccepted(send(bed, to))) ? to : from);
+  return async (bed, from, to) => {
+    for (let amount = to; amount > from; amount = Math.floor(0.9 * amount))
+      if (await isAccepted(send(bed, amount))) return amount;
+    return from;
+  };
 }
 
 /** For the limit of a table. `add` adds up to `rows` rows, and runs `width` times at once. */

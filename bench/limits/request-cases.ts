@@ -7,7 +7,7 @@ import { BATCH_RECORDS_MAX } from "../../src/adapters/rest/rest-requests.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
 import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
 import { FindCoordinator } from "../../src/api/kafka/protocol/group-apis.ts";
-import { Fetch, ListOffsets } from "../../src/api/kafka/protocol/record-apis.ts";
+import { Fetch, ListOffsets, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
 import { DescribeConfigs } from "../../src/api/kafka/protocol/topic-apis.ts";
 import { ELEMENTS_MAX } from "../../src/api/kafka/protocol/wire.ts";
 import { APPEND_RECORDS_MAX } from "../../src/api/proto/cairn-append.ts";
@@ -112,14 +112,24 @@ export const REQUEST_CASES: Readonly<Record<string, LimitCase>> = {
   },
   "kafka-request-bytes": {
     limit: LIMITS["kafka-request-bytes"].standard,
+    neededBytes: 1e9,
     prepare: wide(1),
     reach: sendOne((bed, bytes) => {
       const total = aroundSize(LIMITS["kafka-request-bytes"].standard, bytes);
-      const value = new Uint8Array(Math.floor(total / 200));
-      return produce(bed, spread(200, Number), makeBatch([{ value }]));
+      const records = makeBatch([{ value: new Uint8Array(Math.floor(total / 200)) }]);
+      const topicData = [
+        { name: "wide-0", partitionData: range(200, (index) => ({ index, records })) },
+      ];
+      // Batches beyond `append-bytes` get an error after which clients retry.
+      return bed.kafka.exchange(Produce, 12, { acks: -1, timeoutMs: 60_000, topicData });
     }),
   },
-  "kafka-elements": { limit: ELEMENTS_MAX, prepare: wide(10_000), reach: sendOne(sendLongLists) },
+  "kafka-elements": {
+    limit: ELEMENTS_MAX,
+    neededBytes: 1e9,
+    prepare: wide(10_000),
+    reach: sendOne(sendLongLists),
+  },
   "rest-records": {
     limit: BATCH_RECORDS_MAX,
     addressFlag: "--rest-addr",

@@ -49,6 +49,7 @@ export class KafkaListener {
         threadsMax: settings.memory.checkThreadsMax,
         limits: {
           requestBytesMax: limits["kafka-request-bytes"],
+          elementsMax: settings.memory.elementsMax,
           receiveMsMax: limits["kafka-request-ms"],
           aheadBytesMax: settings.memory.readAheadBytes,
           arrivingBytesMax: limits["kafka-arriving-bytes"],

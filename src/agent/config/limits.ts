@@ -67,7 +67,7 @@ export const LIMITS = {
   "rest-body-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
   /** How long a REST request may take to arrive. */
   "rest-request-ms": { standard: 30_000, low: 10, high: 600_000 },
-  /** Size of one Kafka request. */
+  /** Size of one Kafka request. At most 1/6 of `memory-bytes` by default. */
   "kafka-request-bytes": { standard: 100 * MIB, low: 64 * KIB, high: GIB },
   /** Size of all Kafka requests above 16 KiB that have not begun yet. Half is for those above 2 MiB. At most 1/16 of `memory-bytes` by default. */
   "kafka-arriving-bytes": { standard: 256 * MIB, low: 128 * KIB, high: 16 * GIB },

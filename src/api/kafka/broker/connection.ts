@@ -40,6 +40,8 @@ const BUSY_MAX = millis(20);
 
 export interface ConnectionLimits {
   readonly requestBytesMax: number;
+  /** In all lists of a request. Absent: ELEMENTS_MAX. */
+  readonly elementsMax?: number;
   /** Requests in progress on one connection. */
   readonly pipelinedMax: number;
   readonly authenticationMsMax: number;
@@ -331,7 +333,7 @@ export class Connection {
     let ended: ReturnType<RequestWatcher> | undefined;
     let result: RequestResult;
     try {
-      const reader = new Reader(frame);
+      const reader = new Reader(frame, this.#shared.limits.elementsMax);
       const header = readRequestHeader(reader);
       const { key, version, correlationId, clientId } = header;
       if (handler === undefined) {

@@ -40,9 +40,11 @@ export class Reader {
   isFlexible = false;
   readonly #bytes: Uint8Array;
   #at = 0;
-  #elementsLeft = ELEMENTS_MAX;
+  #elements = 0;
+  readonly #elementsMax: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, elementsMax: number = ELEMENTS_MAX) {
+    this.#elementsMax = elementsMax;
     this.#bytes = bytes;
   }
 
@@ -77,8 +79,9 @@ export class Reader {
   /** Call it before reading the elements of an array. Each takes at least one byte. */
   expectElements(count: number): void {
     if (count > this.#bytes.length - this.#at) throw new MalformedMessage("an array is truncated");
-    this.#elementsLeft -= count;
-    if (this.#elementsLeft < 0) throw new MalformedMessage(`more than ${ELEMENTS_MAX} elements`);
+    this.#elements += count;
+    if (this.#elements > this.#elementsMax)
+      throw new MalformedMessage(`more than ${this.#elementsMax} elements`);
   }
 
   skipTaggedFields(): void {
