@@ -69,7 +69,8 @@ const ACTIVITIES: Readonly<Record<string, readonly WorkKind[]>> = {
   appends: ["append", "append-stream", "topic-append", "producer", "kafka-producer"],
   reads: ["read", "seek", "stream", "check-tail", "topic-read", "reader", "kafka-reader"],
   "consumer groups": ["group-member", "consumer", "kafka-group"],
-  "workers with failing jobs": ["workers"],
+  "workers with failing jobs": ["workers", "worker-outage"],
+  tables: ["tables"],
   transactions: ["transactions"],
   "Kafka's protocol": [
     "kafka-producer",

@@ -119,6 +119,36 @@ export const program = z.discriminatedUnion("kind", [
     /** A process is stopped, killed or cut off within this time. Null: never. */
     killMs: z.int().min(1).nullable().default(null),
   }),
+  /** One worker on a topic of its own, whose database goes down. Each time it is paused for a moment. */
+  z.strictObject({
+    kind: z.literal("worker-outage"),
+    ...common,
+    /** The backlog, and the run of bad records that follows once the faults are over. */
+    records: z.int().min(1).default(60),
+    badRecords: count.default(0),
+    partitions: z.int().min(1).default(1),
+    concurrency: z.int().min(1).default(1),
+    order: z.enum(["partition", "key"]).default("partition"),
+    retries: count.default(1),
+    retryDelaysMs: z.array(count).default([]),
+    /** The most calls within 100 ms. */
+    rateCalls: z.int().min(1).default(100),
+    /** The longest time that a successful call takes. */
+    workMs: count.default(5),
+    /** The database goes down at this call of the handler, counted from 1. */
+    downAtCall: z.int().min(1).default(1),
+    outageMs: count.default(2500),
+  }),
+  /** Tables of a compacted topic of their own. Each time a writer changes some of its `keys`. */
+  z.strictObject({
+    kind: z.literal("tables"),
+    ...common,
+    keys: z.int().min(1).default(12),
+    partitions: z.int().min(1).default(1),
+    tombstoneMs: count.default(400),
+    /** After the faults, one table is cut off for this long while the writer goes on. */
+    absenceMs: count.default(0),
+  }),
   /** Creates its topic. Each time it appends, commits and makes a mistake. One record has `bytes`. */
   z.strictObject({
     kind: z.literal("topic-owner"),

@@ -1,13 +1,15 @@
 // What the programs of a plan have in common: their topic, their times, and how they report.
 
+import { type CairnClient, CairnError, type TopicOptions } from "../../src/client/client.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import type { Finding, Property } from "../checks/violation.ts";
 import { nameOf } from "../clients/client-topics.ts";
 import type { PlannedProgram } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
-import { type Environment, sleep } from "./program-host.ts";
+import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 
 const TIMEOUT_MS = 4000;
+const RETRY_MS = 150;
 
 export function topicOf({ topic }: PlannedProgram): string {
   return topic === null ? DEFAULT_TOPIC : nameOf(topic);
@@ -26,6 +28,30 @@ export async function repeat(
     if (context.isClosing) return;
     await step();
   }
+}
+
+/** Repeats a call of the library until it succeeds. */
+export async function persist<Result>(call: () => Promise<Result>): Promise<Result> {
+  for (; ; await sleep(RETRY_MS)) {
+    const outcome = await outcomeOf(call());
+    if (!(outcome instanceof CairnError)) return outcome;
+  }
+}
+
+/** False if the cluster cannot have topics, because it has lost a member too early. */
+export async function createOwnTopic(
+  { context }: Environment,
+  client: CairnClient,
+  name: string,
+  options: TopicOptions,
+): Promise<boolean> {
+  // Another row may give the cluster a retention, which would remove the records.
+  const settings = { retentionMs: null, retentionBytes: null, ...options.settings };
+  while (await outcomeOf(client.createTopic(name, { ...options, settings, ifMissing: true }))) {
+    if (context.isClosing) return false;
+    await sleep(RETRY_MS);
+  }
+  return true;
 }
 
 /** The services of the nodes that run, for calls without a connection. */

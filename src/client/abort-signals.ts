@@ -1,5 +1,6 @@
 // Ends work when an AbortSignal is aborted.
 
+import { TIMER_MS_MAX } from "./client-time.ts";
 import { CairnError } from "./errors.ts";
 
 /** A function, because the compiler assumes that `signal.aborted` does not change. */
@@ -100,7 +101,7 @@ export async function within<Result>(
 ): Promise<Result> {
   const over = new AbortController();
   const end = () => over.abort();
-  const timer = setTimeout(end, ms);
+  const timer = setTimeout(end, Math.min(ms, TIMER_MS_MAX));
   if (given?.aborted === true) end();
   const settled = given === undefined ? null : onAbort(given, end);
   try {

@@ -788,6 +788,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
       "jobs-0",
     ]);
   },
+  "table-outlives-its-tombstones": ({ library }) => {
+    expect(library.compactedReads).toBeGreaterThan(0);
+  },
   "workers-stop-with-gaps": ({ library }) => {
     expect([...library.notes].join()).toMatch(/"finished":\[\d/);
   },

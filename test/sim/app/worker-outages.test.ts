@@ -147,6 +147,21 @@ test(
 );
 
 test(
+  "ten minutes in which every call kills the process set at most ten records aside",
+  alone(async (client, _, { connect, crash, spawn }) => {
+    await fill(client, 3, 100);
+    void spawn("worker", () =>
+      connect()
+        .group("g")
+        .work("jobs", crash, { ...BY_KEY, ...QUIET }),
+    );
+    await sleep(10 * MINUTE_MS);
+    const { length } = await deadLetters(client);
+    expect([length > 0, length <= 10]).toEqual([true, true]);
+  }),
+);
+
+test(
   "a lone bad record gets only its retries, however many came before it and however many delays it has",
   alone(async (client) => {
     await client.createTopic("jobs");
