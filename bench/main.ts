@@ -40,7 +40,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
   },
   small: {
-    what: "nodes at rest, the delay of one record on cold nodes, and replays by Cairn's client; needs Linux and kcat",
+    what: "nodes at rest, the delay of one record on cold nodes, and replays and tables of Cairn's client; needs Linux and kcat",
     load: async () => (await import("./small/small.ts")).runSmallBench,
     hasLong: true,
     parts: async () => Object.keys((await import("./small/small.ts")).SMALL_PARTS),

@@ -23,11 +23,16 @@ export type ClientTask =
       readonly records: number;
       readonly passes: number;
     }
+  /** Fills a compacted topic with JSON values. */
+  | { readonly kind: "keys"; readonly keys: number }
+  /** Loads that topic, and returns the CPU time of all threads in milliseconds. */
+  | { readonly kind: "load"; readonly into: "table" | "map"; readonly keys: number }
   | { readonly kind: "create"; readonly topics: readonly string[] }
   /** Appends so much to another topic that a segment ends. */
   | { readonly kind: "fill"; readonly bytes: number };
 
 const JOB_BYTES = 256;
+const KEYS_PER_APPEND = 2000;
 const FILLER_BYTES = 500_000;
 /** After the first job, which shows that the worker has started. */
 const SETTLE_MS = 500;
@@ -63,6 +68,38 @@ async function replayRate(client: CairnClient, topic: string, records: number): 
   return (1000 * count) / (performance.now() - began);
 }
 
+async function appendKeys(client: CairnClient, keys: number): Promise<void> {
+  await client.createTopic("accounts", { partitions: 3, settings: { cleanup: "compact" } });
+  for (let first = 0; first < keys; first += KEYS_PER_APPEND) {
+    const records = Array.from({ length: Math.min(KEYS_PER_APPEND, keys - first) }, (_, at) => {
+      const id = first + at;
+      return { key: `account-${id}`, value: JSON.stringify({ owner: `user-${id}`, cents: id }) };
+    });
+    await client.topic("accounts").append(records);
+  }
+}
+
+async function loadCpuMs(
+  client: CairnClient,
+  into: "table" | "map",
+  keys: number,
+): Promise<number> {
+  const readIntoMap = async () => {
+    const [map, decoder] = [new Map<string, unknown>(), new TextDecoder()];
+    for await (const record of client.topic("accounts").read())
+      map.set(decoder.decode(record.key), record.json());
+    return map;
+  };
+  await client.describeTopic("accounts");
+  const before = process.cpuUsage();
+  const { size } = await (into === "map"
+    ? readIntoMap()
+    : client.table(client.topic("accounts", { codec: "json" })));
+  const { user, system } = process.cpuUsage(before);
+  if (size !== keys) throw new Error(`the ${into} has ${size} keys, not ${keys}`);
+  return (user + system) / 1000;
+}
+
 async function run(client: CairnClient, task: ClientTask): Promise<number[]> {
   const figures: number[] = [];
   switch (task.kind) {
@@ -72,6 +109,11 @@ async function run(client: CairnClient, task: ClientTask): Promise<number[]> {
       while (figures.length < task.passes)
         figures.push(await replayRate(client, task.topic, task.records));
       return figures;
+    case "keys":
+      await appendKeys(client, task.keys);
+      return figures;
+    case "load":
+      return [await loadCpuMs(client, task.into, task.keys)];
     case "create":
       for (const topic of task.topics) await client.createTopic(topic, { partitions: 1 });
       return figures;

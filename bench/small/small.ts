@@ -1,5 +1,5 @@
 // What a small team feels: the cost of nodes at rest, the delay of one record on cold nodes, and replays
-// with Cairn's client. With another build, the two take turns, and each has its own client library.
+// and tables with Cairn's client. With another build, the two take turns, and each has its own client library.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,6 +12,7 @@ import type { Pace } from "./client.ts";
 import { Nodes } from "./nodes.ts";
 import { measureReplays } from "./replays.ts";
 import { measureRest } from "./rest.ts";
+import { measureTables } from "./tables.ts";
 
 /** `shared` is a folder with certificates. */
 type Part = (
@@ -24,6 +25,7 @@ type Part = (
 export const SMALL_PARTS: Readonly<Record<string, Part>> = {
   delay: measureDelays,
   replay: measureReplays,
+  table: measureTables,
   rest: measureRest,
 };
 
