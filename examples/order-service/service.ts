@@ -1,7 +1,7 @@
 // Takes orders over Cairn's REST, books each one in a database, and serves their status from a table.
 // You can kill this program, the database or a node at any time.
 //
-//   cairn agent --node-name n1 --data-dir data --peers n1=127.0.0.1:8400 --rest-addr 127.0.0.1:8402
+//   cairn agent --node-name n1 --data-dir data --peers n1=127.0.0.1:8400 --rest-addr 127.0.0.1:8402 --allow-everyone
 //   node dist/examples/order-service/database.js 8500 orders.db
 //   CAIRN_PROFILE=plaintext://127.0.0.1:8400 node dist/examples/order-service/service.js 8600 8500
 //
