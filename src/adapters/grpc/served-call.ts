@@ -144,6 +144,7 @@ export abstract class ServedCall implements ReadingCall {
       stream.respond({ ...trailers, ...this.#headers() }, WITHOUT_BODY);
     }
     this.#end(status?.code ?? Status.OK);
+    if (!stream.readableEnded) resetLater(stream);
   }
 
   #headers(): OutgoingHttpHeaders {
@@ -173,6 +174,21 @@ export abstract class ServedCall implements ReadingCall {
     for (const watch of this.watches) watch.ended(code);
     this.caller?.leave();
   }
+}
+
+const RESET_AFTER_MS = 1000;
+
+/**
+ * Resets a stream whose client goes on after the status, as gRPC's protocol asks. Most clients close it
+ * themselves at once. Resetting those too could end the connection, while their frames still arrive.
+ */
+function resetLater(stream: ServerHttp2Stream): void {
+  if (stream.destroyed) return;
+  const timer = setInterval(() => {
+    // Node.js must not close a stream without an error while it has unsent data.
+    if (stream.state.localClose === 1) stream.close();
+  }, RESET_AFTER_MS).unref();
+  stream.once("close", () => clearInterval(timer));
 }
 
 /** As lenient as grpc-js's servers. Its clients can round a timeout up to nine digits. */

@@ -193,6 +193,20 @@ describe.each(WAYS)("a stream of %s appends", (_, encoding, frame) => {
     expect(await answer).toMatchObject({ status: "8" });
   });
 
+  test.each([0, 1])(
+    "is reset if its client goes on after an error; earlier responses: %i",
+    async (count) => {
+      const { stream, answer } = open(way);
+      if (count > 0) stream.write(produce("a"));
+      await until(() => cluster.texts.length === count);
+      stream.write(produce("a".repeat(MESSAGE_BYTES_MAX)).subarray(0, 100));
+      expect(await answer).toMatchObject({ status: "8" });
+      await until(() => stream.closed);
+      expect(stream.rstCode).toBe(constants.NGHTTP2_NO_ERROR);
+      expect(await call(way, produce("b"))).toMatchObject({ status: "0" });
+    },
+  );
+
   test("ends at its deadline", async () => {
     const { stream, answer } = open({ ...way, "grpc-timeout": "50m" });
     stream.write(produce("a"));
