@@ -143,7 +143,10 @@ async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
     );
 }
 
-/** Examines the groups that this command may use. If they cannot be listed, a fault in `found` says why, or else a warning. */
+/**
+ * Examines the groups that this command may use. If it cannot, it says so: by a note if that is expected,
+ * as after a fault in `found`, or else by a warning.
+ */
 async function ofGroups(
   target: Target,
   seen: readonly Answer[],
@@ -152,7 +155,7 @@ async function ofGroups(
   const leader = seen.find(
     ({ status }) => !(status instanceof CairnError) && status.role === "leader",
   );
-  if (leader === undefined) return [];
+  if (leader === undefined) return skipGroups("no leader has answered");
   const client = connectTo({ ...target, addresses: [leader.address] }, { timeoutMs: GROUPS_MS });
   try {
     const names: string[] = [];
@@ -165,10 +168,17 @@ async function ofGroups(
     if (!(error instanceof CairnError)) throw error;
     const isExplained =
       error.code === "permission-denied" || found.some(({ level }) => level === "fault");
-    return isExplained ? [] : [findingOf("groups-not-examined", [], error.message)];
+    return isExplained
+      ? skipGroups(error.message)
+      : [findingOf("groups-not-examined", [], error.message)];
   } finally {
     client.close();
   }
+}
+
+function skipGroups(why: string): ClusterFinding[] {
+  printNote(`skipped the check of the groups: ${why}`);
+  return [];
 }
 
 function* ofOwnCertificate({ credentials: source }: Target): Generator<ClusterFinding> {

@@ -4,6 +4,7 @@ import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { GroupRequests } from "../../../src/api/service/requests/groups.ts";
 import { TopicRequests } from "../../../src/api/service/requests/topics.ts";
 import { connect } from "../../../src/client/client.ts";
 import {
@@ -16,11 +17,13 @@ import {
 import { startCluster } from "../../../src/exports/testing.ts";
 import { RawClient } from "../../api/kafka/raw-client.ts";
 import { batchOf } from "../../api/kafka/samples.ts";
+import { cairn, useProgram } from "./program.ts";
 
 const MIB = 1024 * 1024;
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 let kafka: RawClient;
 
+useProgram();
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1, kafka: true });
   kafka = new RawClient(cluster.kafkaBrokers[0] as string);
@@ -116,3 +119,22 @@ test("cursors are listed in pages", async () => {
   const listed = await cluster.client.listCursors("job-");
   expect(listed.map(({ name }) => name)).toEqual(names.toSorted());
 });
+
+test.each([
+  [{ code: "malformed", what: "no list" }, "stdout", "[groups-not-examined]"],
+  [
+    { code: "permission-denied", subject: "ann", object: "*", action: "consume" },
+    "stderr",
+    "skipped the check of the groups",
+  ],
+] as const)(
+  "the doctor says that it could not examine the groups after %j",
+  async (fault, output, text) => {
+    const list = vi
+      .spyOn(GroupRequests.prototype, "list")
+      .mockResolvedValue({ kind: "fault", fault });
+    onTestFinished(() => list.mockRestore());
+    const ended = await cairn(["doctor", "--addr", cluster.addresses.join(), "--plaintext"]);
+    expect(ended[output]).toContain(text);
+  },
+);
