@@ -137,22 +137,29 @@ function credentialOf(
 
 const READ = { leader: true, isRead: true, isRepeatable: true } as const;
 
-/** A page of the list has the users and rules of a range of subjects. */
+/** The users and rules of `subjects`, or of all for null. A page has those of a range of subjects. */
 export async function listAccess(
   caller: { call<Result>(call: Call<Result>): Promise<Result> },
+  subjects: readonly string[] | null,
   signal: AbortSignal | undefined,
 ): Promise<AccessList> {
+  // An empty list would ask for all, and no subject has the empty name.
+  const asked = subjects?.length === 0 ? [""] : (subjects ?? []);
   type Page = AccessList & { readonly next: string };
   const ask = (from: string) =>
-    caller.call(callOf(RPC.ListAccess, { from }, { signal, ...READ }) as Call<Page>);
+    caller.call(
+      callOf(RPC.ListAccess, { from, subjects: asked }, { signal, ...READ }) as Call<Page>,
+    );
   let all: AccessList = { mode: "off", users: [], fileUsers: [], rules: [] };
   for await (const { response, isNew } of listPages(ask)) {
     const { mode, users, fileUsers, rules } = response;
+    // COMPAT 0.7: its nodes answer with all subjects.
+    const isWanted = (name: string): boolean => isNew(name) && (subjects?.includes(name) ?? true);
     all = {
       mode,
-      users: all.users.concat(users.filter(isNew)),
+      users: all.users.concat(users.filter(isWanted)),
       fileUsers,
-      rules: all.rules.concat(rules.filter((rule) => isNew(subjectOfRule(rule)))),
+      rules: all.rules.concat(rules.filter((rule) => isWanted(subjectOfRule(rule)))),
     };
   }
   return all;

@@ -383,7 +383,7 @@ function accessMethods({ rights }: LogService): Methods<Of<"cairn.v1.Access">> {
   return {
     ChangeAccess: (caller, request) =>
       rights.change(caller, { ...request, act: request.act || "change" } as Partial<AccessChange>),
-    ListAccess: (caller, { from }) => rights.list(caller, from),
+    ListAccess: (caller, request) => rights.list(caller, request),
     ExplainAccess: (caller, request) => rights.explain(caller, request),
   };
 }

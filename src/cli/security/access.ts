@@ -24,13 +24,14 @@ import { mayDependOn, type RuleFlags, rulesOf } from "./rule-flags.ts";
 const SUSPENDED =
   "warning: since a restore, only the denials count; check `cairn access list`, then run `cairn access resume`";
 
-/** Makes the changes that `plan` derives from what the log has. Returns what the log had before. */
+/** Makes the changes that `plan` derives from what the log has for `subjects`. Returns what it had before. */
 function change(
   flags: OutputFlags,
+  subjects: readonly string[],
   plan: (before: AccessList) => AccessChanges,
 ): Promise<AccessList> {
   return withClient(findTarget(flags), {}, async (client) => {
-    const before = await client.listAccess();
+    const before = await client.listAccess({ subjects });
     const changes = plan(before);
     await client.changeAccess(changes);
     if (before.mode === "suspended" && changes.act !== "resume") printNote(SUSPENDED);
@@ -39,7 +40,7 @@ function change(
 }
 
 export async function runAct(act: "enable" | "resume", flags: OutputFlags): Promise<void> {
-  const before = await change(flags, () => ({ act }));
+  const before = await change(flags, [], () => ({ act }));
   const mode = act === "enable" && before.mode === "suspended" ? "suspended" : "on";
   await printResult(flags, { mode }, `users and rules in the log are ${mode}`);
 }
@@ -53,7 +54,7 @@ export async function runAddUser(
   const generated = flags.generate === true ? randomBytes(24).toString("hex") : null;
   const setUsers = [{ name, password: generated ?? (await readSecret("password")) }];
   let addRules: AccessRule[] = [];
-  const { users, fileUsers } = await change(flags, (before) => {
+  const { users, fileUsers } = await change(flags, [name, like ?? name], (before) => {
     if (like !== undefined) addRules = copyRules(before, like, name);
     return { setUsers, addRules };
   });
@@ -100,7 +101,7 @@ function isAmong(rules: readonly AccessRule[], rule: AccessRule): boolean {
 export async function runRemoveUser(name: string, flags: OutputFlags): Promise<void> {
   const isOwn = (rule: AccessRule): boolean =>
     subjectOfRule(rule) === name && rule.permission === "allow";
-  const before = await change(flags, ({ users, fileUsers, rules }) => {
+  const before = await change(flags, [name], ({ users, fileUsers, rules }) => {
     if (users.includes(name) || rules.some(isOwn)) return { removeUsers: [name] };
     throw new CommandError(fileUsers.includes(name) ? inFile(name) : `the log has no user ${name}`);
   });
@@ -117,7 +118,7 @@ export async function runAddRules(
   flags: OutputFlags & RuleFlags,
 ): Promise<void> {
   const addRules = rulesOf(subject, permission, flags);
-  const { users, fileUsers } = await change(flags, () => ({ addRules }));
+  const { users, fileUsers } = await change(flags, [subject], () => ({ addRules }));
   if (![EVERY, "anonymous", ...users, ...fileUsers].includes(subject))
     printNote(`${subject} has no password; the rules apply to a certificate with that name`);
   await printResult(flags, addRules, addRules.map(describeRule));
@@ -129,7 +130,7 @@ export async function runRevoke(
 ): Promise<void> {
   const removeRules = rulesOf(subject, flags.denial ? "deny" : "allow", flags);
   const isNamed = (rule: AccessRule): boolean => isAmong(removeRules, rule);
-  const before = await change(flags, ({ rules }) => {
+  const before = await change(flags, [...new Set(removeRules.map(subjectOfRule))], ({ rules }) => {
     const named = rules.filter(isNamed);
     if (named.length === 0)
       throw new CommandError("the log has no such rule; `cairn access list` shows them");
@@ -160,7 +161,9 @@ function refuseShared(
 }
 
 export async function runList(subject: string | undefined, flags: OutputFlags): Promise<void> {
-  const all = await withClient(findTarget(flags), {}, (client) => client.listAccess());
+  const all = await withClient(findTarget(flags), {}, (client) =>
+    client.listAccess(subject === undefined ? {} : { subjects: [subject, EVERY] }),
+  );
   const isShown = (name: string): boolean => name === (subject ?? name) || name === EVERY;
   const [users, fileUsers] = [all.users.filter(isShown), all.fileUsers.filter(isShown)];
   const rules = all.rules.filter((rule) => isShown(subjectOfRule(rule)));

@@ -568,7 +568,7 @@ async function hasAccessControl(
   const question = { subject: randomUUID(), operation: "admin", object: "cluster" };
   try {
     if (!(await client.call(explainAccessCall(question, signal))).isAllowed) return true;
-    return (await listAccess(client, signal)).mode !== "off";
+    return (await listAccess(client, [], signal)).mode !== "off";
   } catch (error) {
     if (error instanceof CairnError && remedyOf(error) === "give-up") return true;
     throw error;

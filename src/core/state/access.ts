@@ -56,6 +56,12 @@ export interface AccessView {
 export type AccessViews = Readonly<Record<"committed" | "latest", AccessView>>;
 
 const NONE: readonly never[] = [];
+/**
+ * The lists of each version of the table, by its summary, and their section. PERF: a single node takes
+ * a checkpoint after each change of a topic, and a listing asks once for each page.
+ */
+const listed = new WeakMap<object, AccessCheckpoint>();
+const encoded = new WeakMap<AccessCheckpoint, Uint8Array>();
 
 export class AccessTable implements AccessViews {
   readonly committed: AccessView;
@@ -152,11 +158,12 @@ export class AccessTable implements AccessViews {
   }
 
   #allAt(index: LogIndex): AccessCheckpoint {
-    return {
-      mode: this.#summary.at(index).mode,
+    const summary = this.#summary.at(index);
+    return listed.getOrInsertComputed(summary, () => ({
+      mode: summary.mode,
       credentials: joined(this.#users.values(index), ({ user }) => user),
       rules: joined(this.#rules.values(index), subjectOfRule),
-    };
+    }));
   }
 }
 
@@ -184,20 +191,25 @@ const SECTION = record<AccessCheckpoint>({
   rules: list(RULE),
 });
 
-export function* encodeAccess({ mode, credentials, rules }: AccessCheckpoint): Steps<Uint8Array> {
-  return concat([
-    encode(MODE, mode),
-    ...(yield* encodeList(CREDENTIAL, credentials)),
-    ...(yield* encodeList(RULE, rules)),
-  ]);
+export function* encodeAccess(table: AccessCheckpoint): Steps<Uint8Array> {
+  const bytes =
+    encoded.get(table) ??
+    concat([
+      encode(MODE, table.mode),
+      ...(yield* encodeList(CREDENTIAL, table.credentials)),
+      ...(yield* encodeList(RULE, table.rules)),
+    ]);
+  encoded.set(table, bytes);
+  return bytes;
 }
 
 function* encodeList<Row>(layout: Layout<Row>, rows: readonly Row[]): Steps<Uint8Array[]> {
   const parts = [encode(count(), rows.length)];
   for (let from = 0; from < rows.length; from += SLICE_ROWS) {
     const slice = rows.slice(from, from + SLICE_ROWS);
-    parts.push(concat(slice.map((row) => encode(layout, row))));
-    yield slice.length;
+    const bytes = concat(slice.map((row) => encode(layout, row)));
+    parts.push(bytes);
+    yield bytes.length;
   }
   return parts;
 }

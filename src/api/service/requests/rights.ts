@@ -7,9 +7,11 @@ import {
   NO_CHANGE,
   subjectOfRule,
 } from "../../../core/entries/access.ts";
+import type { AccessCheckpoint, AccessView } from "../../../core/state/access.ts";
 import type {
   ExplainAccessRequest,
   ExplainAccessResponse,
+  ListAccessRequest,
   ListAccessResponse,
 } from "../../proto/generated/messages.ts";
 import { type Access, GRANT, LIST_RIGHTS, needOf } from "../access.ts";
@@ -74,12 +76,20 @@ export class RightRequests {
     return result;
   }
 
-  async list(caller: Caller, from?: string): Promise<ListAccessResponse | Faulted> {
+  async list(
+    caller: Caller,
+    { from, subjects }: ListAccessRequest = { subjects: [] },
+  ): Promise<ListAccessResponse | Faulted> {
     const fault =
       this.#access.refusal(caller, LIST_RIGHTS) ??
       (await this.#node.freshen(caller, "linearizable"));
     if (fault !== null) return { kind: "fault", fault };
-    const { mode = "off", credentials = [], rules = [] } = this.lease.views?.committed.all() ?? {};
+    const view = this.lease.views?.committed;
+    const {
+      mode = "off",
+      credentials = [],
+      rules = [],
+    } = (view && selectSubjects(view, subjects)) ?? {};
     const users = new Set(credentials.map(({ user }) => user));
     const bySubject = Map.groupBy(rules, subjectOfRule);
     const page = await takePage<string, string>([...users.union(bySubject)], from, {
@@ -123,6 +133,17 @@ export class RightRequests {
     const answer = this.#access.explain(other, need);
     return "code" in answer ? { kind: "fault", fault: answer } : answer;
   }
+}
+
+/** The users and rules of these subjects, or of all if there are none. */
+function selectSubjects(view: AccessView, subjects: readonly string[]): AccessCheckpoint {
+  if (subjects.length === 0) return view.all();
+  const names = [...new Set(subjects)];
+  return {
+    mode: view.summary().mode,
+    credentials: names.flatMap((name) => view.credentialsOf(name)),
+    rules: names.flatMap((name) => view.rulesOf(name)),
+  };
 }
 
 function malformed(what: string): Faulted {

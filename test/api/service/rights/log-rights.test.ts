@@ -12,12 +12,15 @@ import {
   needOf,
 } from "../../../../src/api/service/access.ts";
 import { Caller } from "../../../../src/api/service/caller.ts";
+import type { NodeRequests } from "../../../../src/api/service/node-requests.ts";
+import { RightRequests } from "../../../../src/api/service/requests/rights.ts";
 import { RightsLease } from "../../../../src/api/service/rights/lease.ts";
 import {
   validateCredential,
   validateNewRule,
 } from "../../../../src/api/service/rights/validation.ts";
 import { Slices } from "../../../../src/api/service/slices.ts";
+import { listAccess } from "../../../../src/client/access.ts";
 import {
   type Instant,
   type LogIndex,
@@ -25,6 +28,7 @@ import {
   type Term,
   type WallMs,
 } from "../../../../src/core/base/ids.ts";
+import { withoutPauses } from "../../../../src/core/base/steps.ts";
 import { type AccessChange, NO_CHANGE } from "../../../../src/core/entries/access.ts";
 import {
   controlDraft,
@@ -33,7 +37,12 @@ import {
 } from "../../../../src/core/entries/control.ts";
 import { headOf } from "../../../../src/core/entries/entry.ts";
 import type { NodeStatus } from "../../../../src/core/ports/client-requests.ts";
-import { RULES_MAX } from "../../../../src/core/state/access.ts";
+import {
+  type AccessCheckpoint,
+  decodeAccess,
+  encodeAccess,
+  RULES_MAX,
+} from "../../../../src/core/state/access.ts";
 import { State } from "../../../../src/core/state/state.ts";
 import { overTls, rule } from "../rules.ts";
 
@@ -305,6 +314,36 @@ test("a member that cannot confirm its rules explains neither an allowance nor a
   expect(explain()).toEqual({ code: "not-serving", state: "rights-unconfirmed" });
   await lease.catchUp();
   expect(explain()).toMatchObject({ isAllowed: true });
+});
+
+test("users and rules are listed in pages of whole subjects, or for some subjects only", async () => {
+  const lines = Array.from({ length: 3000 }, (_, nth) => `allow u${nth % 1500} read topic/t${nth}`);
+  const { access, lease } = await memberWith(...lines);
+  const node = { freshen: async () => null } as unknown as NodeRequests;
+  const rights = new RightRequests(node, access, lease);
+  const list = async (from: string, subjects: string[] = []) => {
+    const page = await rights.list(overTls("root"), { from, subjects });
+    return "rules" in page ? page : expect.unreachable(page.fault.code);
+  };
+  const pages = [await list("")];
+  while (pages.at(-1)?.next) pages.push(await list(pages.at(-1)?.next as string));
+  expect(pages.map(({ rules }) => rules.length)).toEqual([1334, 1334, 332]);
+  expect(pages.flatMap(({ rules }) => rules)).toEqual(lease.views?.committed.all().rules);
+  const { rules } = await list("", ["u7", "nobody"]);
+  expect(rules.map(({ name }) => name)).toEqual(["t1507", "t7"]);
+  // A node of 0.7 answers with all.
+  const all = { ...(await rights.list(overTls("root"))), next: "" };
+  const old = { call: async () => all as never };
+  expect((await listAccess(old, ["u7"], undefined)).rules).toEqual(rules);
+});
+
+test("a checkpoint encodes the users and rules again only after they have changed", async () => {
+  const { lease, append } = await memberWith("allow ann read topic/a");
+  const section = () => withoutPauses(encodeAccess(lease.views?.latest.all() as AccessCheckpoint));
+  const first = section();
+  expect(section()).toBe(first);
+  append({ removeUsers: ["ann"] });
+  expect([first, section()].map((bytes) => decodeAccess(bytes)?.rules.length)).toEqual([1, 0]);
 });
 
 test("a list is refused, not shortened, while a right is unknown", async () => {
