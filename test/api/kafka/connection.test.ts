@@ -51,7 +51,11 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}, sliceItemsMax
   const inFlight = { isCrowded: false };
   const users = { areCurrent: true };
   const memory = new ResponseMemory(320_000, { now: () => now as Instant });
-  const slices = new Slices({ now: () => now as Instant }, (task) => timers.push(task), sliceItemsMax);
+  const slices = new Slices(
+    { now: () => now as Instant },
+    (task) => timers.push(task),
+    sliceItemsMax,
+  );
   const broker = new Broker(
     {
       service: { node: { inFlight, memory }, status: () => null, slices },

@@ -28,7 +28,9 @@ const records = batchOf(encodeKafkaBody([record], 5));
 async function create({ ask }: World, names: readonly string[], numPartitions: number) {
   const ids: string[] = [];
   for (const name of names) {
-    const { topics } = await ask(CreateTopics, { topics: [{ name, numPartitions, replicationFactor: -1 }] });
+    const { topics } = await ask(CreateTopics, {
+      topics: [{ name, numPartitions, replicationFactor: -1 }],
+    });
     expect(topics).toMatchObject([{ errorCode: ERROR.none, errorMessage: null }]);
     ids.push(...topics.map(({ topicId }) => topicId));
   }
@@ -87,11 +89,14 @@ test.each(APIS.filter(({ name }) => name !== "ConsumerGroupHeartbeat"))(
     onTestFinished(() => clearImmediate(timer));
     const { request } = CASES[api.name] ?? expect.unreachable();
     // The records of a Fetch are taken in one step, because the node bounds them.
-    if (api === Fetch) await world.ask(DeleteRecords, { topics: [{ name: "wages", partitions: [{ offset: 1 }] }] });
+    if (api === Fetch)
+      await world.ask(DeleteRecords, { topics: [{ name: "wages", partitions: [{ offset: 1 }] }] });
     for (const long of lengthen(request(world), 400))
       await world.ask(api, long as object, { version: api.versions[1] });
     // A hundred changes of topics begin together, so that they share an fsync.
-    expect(most).toBeLessThanOrEqual(/Topics|Partitions$|Configs|Metadata/.test(api.name) ? 220 : 50);
+    expect(most).toBeLessThanOrEqual(
+      /Topics|Partitions$|Configs|Metadata/.test(api.name) ? 220 : 50,
+    );
   },
 );
 
