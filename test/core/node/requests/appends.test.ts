@@ -57,6 +57,7 @@ function leaderWith(full: Fault | null, startOffset = 0) {
     clocks,
     output,
     expiry: { makeRoom: () => false },
+    memory: { reserve: () => null },
     offloading: { refusalFor: () => null },
     declared: { makeWay: () => null },
     removals,
