@@ -3,13 +3,13 @@
 
 import type { Fault } from "../../../core/base/faults.ts";
 import { compareNames } from "../../../core/base/names.ts";
+import { sorted } from "../../../core/base/steps.ts";
 import { newSettingsIn } from "../../../core/entries/cluster-settings.ts";
 import {
   CLUSTER_DEFAULT,
   type TopicInfo,
   validateTopicName,
 } from "../../../core/entries/topics.ts";
-import { sorted } from "../../../core/state/steps.ts";
 import { clusterNeed, topicNeed } from "../../service/access.ts";
 import type { TopicPage } from "../../service/requests/topics.ts";
 import { DescribeCluster, DescribeTopicPartitions, Metadata } from "../protocol/cluster-apis.ts";
