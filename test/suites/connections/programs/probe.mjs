@@ -83,7 +83,15 @@ function onWrite(stream) {
 /** Blocks the process until the proxy has reset the connection, so that the write meets the reset. */
 function waitForReset({ localPort, remotePort }) {
   process.send({ reset: { localPort, remotePort } });
-  readSync(0, Buffer.alloc(1));
+  for (;;) {
+    try {
+      readSync(0, Buffer.alloc(1));
+      return;
+    } catch (error) {
+      // Standard input does not block once anything in the process has opened it as a stream.
+      if (error.code !== "EAGAIN") throw error;
+    }
+  }
 }
 
 before(Duplex, "write", onWrite);
