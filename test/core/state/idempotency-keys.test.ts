@@ -45,6 +45,16 @@ test("a key has the documented bytes in its frame, and is no producer", () => {
   expect(state.producerCount).toBe(0);
 });
 
+test("an append without a key takes no row, and a key makes no frame longer", () => {
+  const state = State.empty(10);
+  const plain = draftOf([{ value: Uint8Array.of(1) }], NOW);
+  append(state, plain);
+  expect(state.keys.size).toBe(0);
+  const draft = keyed(1);
+  const head = headOf(draft, 2 as LogIndex, 1 as Term, state.end);
+  expect(sealFrame(head, draft.bytes)).toHaveLength(plain.bytes.length);
+});
+
 test("a truncation undoes new, replaced and expired keys", () => {
   const state = State.empty(10);
   for (const nth of [1, 2, 3]) append(state, keyed(nth));
