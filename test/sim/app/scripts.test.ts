@@ -70,7 +70,7 @@ describe.each(SEEDS)("seed %s", (seed) => {
       await until(() => logged("cluster-founded").length > 0);
       await cluster.kill("n2");
       const leader = await cluster.leader();
-      await until(() => tools.node(leader).host?.status().featureLevel === 5);
+      await until(() => tools.node(leader).host?.status().featureLevel === 6);
       await tools.send({ kind: "append" });
     });
   });
