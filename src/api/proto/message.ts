@@ -222,18 +222,24 @@ export function message<Message extends object>(
   const tags = [...byTag.keys()];
   const required = entries.filter(([, { absent }]) => absent !== undefined);
   const empty = Object.fromEntries(required.map(([key, { absent }]) => [key, absent])) as Message;
-  function* mergeInSteps(reader: MessageReader, before: Message): Steps<Message> {
+  /** False at the end of the message. */
+  const readField = (reader: MessageReader, into: Message): boolean => {
+    const tag = reader.next();
+    if (tag === 0) return false;
+    const [key, field] = byTag.get(tag) as [keyof Message, Field<unknown>];
+    into[key] = field.read(reader, into[key]) as Message[keyof Message];
+    return true;
+  };
+  // PERF: a generator for each nested message would add a third to the memory of a command that lists.
+  const merge = (reader: MessageReader, before: Message): Message => {
     const read = { ...before };
-    for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-      const [key, field] = byTag.get(tag) as [keyof Message, Field<unknown>];
-      read[key] = field.read(reader, read[key]) as Message[keyof Message];
-      yield 1;
-    }
+    while (readField(reader, read));
     return read;
-  }
+  };
   function* decodeInSteps(from: Uint8Array): Steps<Message | Malformed> {
     const reader = MessageReader.over(name, from, tags);
-    const read = yield* mergeInSteps(reader, empty);
+    const read = { ...empty };
+    while (readField(reader, read)) yield 1;
     return reader.malformed ?? read;
   }
   function* encodeInSteps(value: Message): Steps<Buffer> {
@@ -250,7 +256,7 @@ export function message<Message extends object>(
     name,
     tags,
     empty,
-    merge: (reader, before) => withoutPauses(mergeInSteps(reader, before)),
+    merge,
     encode: (value) => withoutPauses(encodeInSteps(value)),
     decode: (from) => withoutPauses(decodeInSteps(from)),
     encodeInSteps,
