@@ -20,6 +20,7 @@ const NEED_NO_BOUND: Record<string, string> = {
     Catalogue PackPlan`,
   "It is a list from the options or the state, or a part of one.": `AntiEntropy UserMachine Bootstrap
     FirstSettings ObjectTotals ObjectUploads`,
+  "It is a value in a table of the state, whose limits count its items.": "SharedList",
   "It keeps one nonce for each leadership. To forget one too early would stop deletions.":
     "ObjectSweep.#own",
 };

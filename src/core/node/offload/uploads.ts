@@ -188,7 +188,7 @@ export class ObjectUploads {
     const growth = { table: "objects", bytes: ROW_BYTES.object } as const;
     if (this.#memory.reserve(this.#steps.context.now(), growth) !== null)
       throw new Problem(
-        "the cluster's tables have reached table-bytes: give every voter more memory",
+        "the cluster's tables have reached table-bytes: lower a retention or offload-keep-ms, or give every voter more memory",
       );
     const builder = yield* this.#collect(due);
     if (builder.bytes === 0) return;
