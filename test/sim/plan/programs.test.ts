@@ -33,10 +33,7 @@ test("kafka-operator gets its answers, and notices a wrong one", async () => {
   const { property, history } = await run("kafka-operator");
   expect(property).toBeUndefined();
   expect(history?.kafkaApis).toContain("DescribeQuorum");
-  vi.spyOn(TopicRequests.prototype, "list").mockResolvedValue({
-    kind: "topics",
-    topics: [],
-  } as never);
+  vi.spyOn(TopicRequests.prototype, "withSizes").mockResolvedValue([]);
   expect((await run("kafka-operator")).property).toMatch(/-true$/);
 });
 
