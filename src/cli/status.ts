@@ -3,6 +3,7 @@
 
 import { CairnError, type ServerStatus } from "../client/client.ts";
 import { EXIT } from "../terminal/exit.ts";
+import { roundedSize } from "../terminal/notation/topic-settings.ts";
 import { drawTable } from "../terminal/table.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
@@ -135,8 +136,9 @@ function limitsOf(statuses: readonly ServerStatus[], isAll: boolean): string[] {
   const [newest] = statuses.toSorted((a, b) => b.commitIndex - a.commitIndex);
   const shown = newest?.limits.filter(({ size, max }) => isAll || 2 * size >= max) ?? [];
   return shown.map(({ name, size, inUse, max }) => {
-    const used = `${grouped(size)} of ${grouped(max)} (${Math.floor((100 * size) / max)}%)`;
-    const idle = size > inUse ? `, of which ${grouped(size - inUse)} are idle and can go` : "";
+    const text = name.endsWith("-bytes") ? roundedSize : grouped;
+    const used = `${text(size)} of ${text(max)} (${Math.floor((100 * size) / max)}%)`;
+    const idle = size > inUse ? `, of which ${text(size - inUse)} are idle and can go` : "";
     const line = `limit ${name}: ${used}${idle}`;
     return inUse >= 0.8 * max ? paint("red", line, process.stdout) : line;
   });

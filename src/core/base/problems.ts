@@ -218,6 +218,10 @@ export const AGENT_PROBLEMS = {
     "older backups will lack their offloaded records, because offload-keep-ms is shorter than backup-keep",
     "run `cairn settings set offload-keep-ms=default`, which follows backup-keep, or lower backup-keep",
   ),
+  "limit-near": warning(
+    "a limit of the cluster's tables is four fifths used, or reached; at the limit, newcomers are refused",
+    "see `cairn status --limits`; the event limit-near in the leader's log names the largest users and the remedy. For table-bytes, delete unused topics or groups, or raise memory-bytes on every voter",
+  ),
   "objects-kept": warning(
     "the bucket keeps growing: expired objects stay for ever, because backups by hand, or without backup-keep, may need them",
     "run `cairn settings set offload-keep-ms=TIME` with the age of your oldest backup; if you keep only scheduled ones, set backup-keep and `offload-keep-ms=default`",

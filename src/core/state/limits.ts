@@ -17,6 +17,9 @@ export interface LimitUsage {
   readonly max: number;
 }
 
+/** From this share of a limit on, operators are warned. */
+export const NEAR_SHARE = 0.8;
+
 /** A name, and how much of a limit it takes. */
 type User = readonly [name: string, share: number];
 

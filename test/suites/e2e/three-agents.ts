@@ -7,7 +7,7 @@ import { certificateFolder, LocalCluster } from "../../../src/cli/dev/local-clus
 import { type CairnClient, connect } from "../../../src/client/client.ts";
 import { mainFile, useFolder, useProgram } from "./program.ts";
 
-export async function useThreeAgents() {
+export async function useThreeAgents(agentFlags: readonly string[] = []) {
   useProgram();
   const folder = useFolder();
   const certs = certificateFolder(folder);
@@ -19,7 +19,7 @@ export async function useThreeAgents() {
     electionTimeoutMs: 300,
     died: (_name, line) => died.push(line),
   });
-  beforeAll(() => cluster.startAll());
+  beforeAll(() => cluster.startAll(agentFlags));
   afterAll(() => cluster.stopAll());
 
   function addresses(names: readonly string[] = cluster.names): string[] {

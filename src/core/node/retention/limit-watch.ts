@@ -10,13 +10,13 @@ import {
   type LimitUsage,
   largestUsers,
   limitOf,
+  NEAR_SHARE,
   usageOf,
 } from "../../state/limits.ts";
 import { TABLE_NAMES, weighTable, weighTables } from "../../state/table-bytes.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 
-const NEAR = 0.8;
 const FAR = 0.7;
 /** Counting the idle rows of a table takes milliseconds, so it is not done more often. */
 const COUNT_EVERY = millis(30_000);
@@ -88,7 +88,8 @@ export class LimitWatch implements Duty {
     if (this.#isDue(now, TABLES, weighTables(state) / this.#tableBytesMax())) {
       const largest = () =>
         describeLargest(TABLE_NAMES.map((name) => [name, weighTable(state, name)]));
-      const remedy = "delete unused topics or groups, or give every voter more memory";
+      const remedy =
+        "delete unused topics or groups, or give every voter more memory (memory-bytes)";
       this.#report(now, this.#measureTables(now), largest, remedy);
     }
     if (!this.#isDue(now, SNAPSHOT, checkpoints.bytes / options.snapshotBytesMax)) return;
@@ -99,13 +100,13 @@ export class LimitWatch implements Duty {
 
   #isDue(now: Instant, name: string, share: number): boolean {
     if (share < FAR) this.#near.delete(name);
-    return share >= NEAR && now >= (this.#near.get(name)?.countAt ?? now);
+    return share >= NEAR_SHARE && now >= (this.#near.get(name)?.countAt ?? now);
   }
 
   #report(now: Instant, usage: LimitUsage, users: () => string, remedy: string): void {
     const { name, size, inUse, max } = usage;
     const logged = this.#near.get(name)?.effect ?? -1;
-    const effect = inUse >= (logged === 1 ? FAR : NEAR) * max ? 1 : 0;
+    const effect = inUse >= (logged === 1 ? FAR : NEAR_SHARE) * max ? 1 : 0;
     this.#near.set(name, { effect, countAt: after(now, COUNT_EVERY) });
     // No key is forgotten early, so those whose windows have ended are no trouble.
     if (effect <= logged || (effect === 0 && name === "idempotency-keys")) return;

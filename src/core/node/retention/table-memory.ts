@@ -57,22 +57,21 @@ export class TableMemory {
 }
 
 /** Uses the fault of the table's own limit, which every client and every earlier member knows. */
-function describeLack({ topics }: State, { table, bytes }: Growth, lacking: number): Fault {
-  const lacksMemory = true;
+function describeLack({ topics }: State, { table, bytes }: Growth, lackingBytes: number): Fault {
   switch (table) {
     case "producers":
-      return { ...PRODUCERS_FULL, lacksMemory };
+      return { ...PRODUCERS_FULL, lackingBytes };
     case "groups":
     case "group-offsets":
-      return { ...limitReached(table), lacksMemory };
+      return { ...limitReached(table), lackingBytes };
     case "partitions": {
       const count = (part: number) =>
         topics.partitionCount + Math.floor(part / ROW_BYTES.partition);
       const partitions = Math.max(topics.partitionCount + 1, count(bytes - ROW_BYTES.topic));
-      const partitionsMax = Math.min(partitions - 1, count(Math.max(0, bytes - lacking)));
-      return { code: "too-many-partitions", partitions, partitionsMax, lacksMemory };
+      const partitionsMax = Math.min(partitions - 1, count(Math.max(0, bytes - lackingBytes)));
+      return { code: "too-many-partitions", partitions, partitionsMax, lackingBytes };
     }
     default:
-      return { code: "overloaded", what: table, retryAfterMs: 1000, lacksMemory };
+      return { code: "overloaded", what: table, retryAfterMs: 1000, lackingBytes };
   }
 }

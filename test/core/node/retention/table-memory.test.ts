@@ -145,6 +145,8 @@ test("a node with less memory opens larger tables, and removes no offsets", () =
     expect.stringContaining("table-bytes"),
     "ok",
   ]);
+  const excess = Math.ceil((node.usage().size + 40_700 - BYTES_MAX) / 1000);
+  expect(node.create("wide", 100)).toContain(`exceed table-bytes by ${excess} KB`);
   expect(node.usage("group-offsets")).toMatchObject({ size: 300, inUse: 1 });
   node.restart(10 * BYTES_MAX);
   expect(node.commit("new")).toBe("ok");
