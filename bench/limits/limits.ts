@@ -28,6 +28,8 @@ interface Visit {
 }
 
 const PHASES: readonly Phase[] = ["a tenth", "at it", "past it", "start"];
+/** The code of Node.js is resident, but the kernel drops it when memory is short. */
+const CODE_MIB = 48;
 /** A limit in bytes is met only roughly. */
 const REACHED_SHARE = 0.98;
 
@@ -73,9 +75,9 @@ async function visitCluster(name: string, each: LimitCase, bed: Bed): Promise<Vi
     process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
     await bed.end();
   }
-  // Within a cgroup the kernel decides, and drops the pages of files first.
+  // Within a cgroup the kernel decides.
   const peakMiB = Math.max(...Object.values(visit.costs).map((cost) => cost.peakMiB));
-  if (bed.options.cgroup === undefined && peakMiB * 2 ** 20 > memoryBytes)
+  if (bed.options.cgroup === undefined && (peakMiB - CODE_MIB) * 2 ** 20 > memoryBytes)
     visit.problems.push("a node exceeds its memory");
   return visit;
 }
