@@ -48,6 +48,7 @@ export class Http2Sessions {
   /** Serves a connection that is plain, or has finished its TLS handshake. */
   open(socket: Socket): void {
     const settings = { maxConcurrentStreams: this.#limits.callsMax };
+    joinUnreadChunks(socket);
     const session = performServerHandshake(socket, { ...SESSION_OPTIONS, settings });
     this.#sessions.add(session);
     // "close" follows every error.
@@ -78,6 +79,15 @@ export class Http2Sessions {
     session.settings({ initialWindowSize: bytes });
     session.setLocalWindowSize(bytes);
   }
+}
+
+/**
+ * Makes one chunk of all that the socket has received so far. Node.js passes these chunks to a new
+ * session one by one, and ends the process if one follows a chunk that has destroyed the session, as
+ * bytes that are not HTTP/2 do.
+ */
+function joinUnreadChunks(socket: Socket): void {
+  if (socket.readableLength > 0) socket.unshift(socket.read(socket.readableLength));
 }
 
 const PROGRESS_EVERY_MS = 200;
