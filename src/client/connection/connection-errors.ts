@@ -15,6 +15,8 @@ export const CLOSED =
   "it closed the connection: is our certificate of its authority and not revoked, and is its clock right? Its log says why";
 export const CLOSED_WITH_PASSWORD =
   "it closed the connection: does it have the setting password-login? Its log says why";
+export const CLOSED_WITHOUT_TLS =
+  "it closed the connection: it may want TLS, which we do not use. Connect with certificates (--certs-dir) instead of --plaintext";
 
 /** The first match counts, because a refused certificate also breaks the connection. */
 const REASONS: readonly (readonly [RegExp, string])[] = [
@@ -28,7 +30,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/certificate is not yet valid/, "its certificate is not valid yet: is the clock right?"],
   [
     /SSL routines|wrong version number|no application protocol/,
-    "it does not speak gRPC over TLS there: is this its --rpc-port?",
+    "it does not speak gRPC over TLS there: is this its --rpc-port? For a node without TLS, use --plaintext, or give no credentials",
   ],
   [/ECONNRESET|socket hang up|socket disconnected|Failed to connect/, CLOSED],
 ];
