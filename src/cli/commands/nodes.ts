@@ -95,6 +95,7 @@ export function addLocalClusters(root: Command, program: Program): void {
     .option("--dir <DIR>", "the directory that holds .cairn/", ".")
     .option("--fresh", "delete the old data first")
     .option("--kafka [PORT]", "serve Kafka clients on this port and the next two [9092]")
+    .option("--rest [PORT]", "serve REST over TLS on this port and the next two [8402]")
     .option("--set <NAME=VALUE...>", "change settings of the cluster, as `cairn settings` does")
     .option("--start-again", "start the ended nodes of the cluster that runs here")
     .option("--json", "print one JSON object when the nodes are ready")

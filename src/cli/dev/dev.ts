@@ -10,7 +10,7 @@ import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
 import { isFree } from "../../adapters/sockets/free-ports.ts";
 import { clusterIdOf } from "../../agent/config/member-names.ts";
-import { PROFILE_PATH } from "../../client/profile.ts";
+import { PROFILE_PATH, type TlsProfile } from "../../client/profile.ts";
 import { type ConsoleServer, serveConsole } from "../../console/server.ts";
 import type { ProblemCode } from "../../core/base/problems.ts";
 import { warnAndAsk } from "../../terminal/confirm.ts";
@@ -42,6 +42,8 @@ export interface DevFlags {
   readonly fresh?: boolean;
   /** The first port, or true for the usual one. */
   readonly kafka?: string | true;
+  /** As `kafka`. */
+  readonly rest?: string | true;
   readonly set?: readonly string[];
   readonly startAgain?: boolean;
   readonly json?: boolean;
@@ -49,6 +51,7 @@ export interface DevFlags {
 
 const ELECTION_TIMEOUT_MS = 500;
 const KAFKA_PORT = 9092;
+const REST_PORT = 8402;
 /** The folder to which topics offload. */
 const OBJECTS = "objects";
 /** `cairn dev --start-again` creates this file for the running `cairn dev`, which removes it. */
@@ -89,9 +92,11 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     onTerminalClosed(() => resolve(null));
   });
   const changes = changesOf(flags.set ?? []);
-  const kafkaBrokers = await findKafkaBrokers(flags);
+  const kafkaBrokers = await findListeners("--kafka", flags.kafka, KAFKA_PORT);
+  const restAddresses = await findListeners("--rest", flags.rest, REST_PORT, kafkaBrokers);
   const cluster = await LocalCluster.create({
     kafkaBrokers,
+    restAddresses,
     firstSettings: changes,
     offloadTo: path.join(folder, OBJECTS),
     folder,
@@ -124,6 +129,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
       profileFile,
       text,
       kafkaBrokers,
+      restUrls: restAddresses.map((address) => `https://${address}`),
     };
     if (flags.json === true) await printJson(cluster, shown);
     else await printLines(cluster, shown);
@@ -142,18 +148,25 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
   }
 }
 
-async function findKafkaBrokers({ kafka }: DevFlags): Promise<string[]> {
-  if (kafka === undefined) return [];
-  const first = kafka === true ? KAFKA_PORT : Number(kafka);
+/** The address of each member for a flag that gives the first port. `taken` are those of other flags. */
+async function findListeners(
+  flag: string,
+  given: string | true | undefined,
+  usualPort: number,
+  taken: readonly string[] = [],
+): Promise<string[]> {
+  if (given === undefined) return [];
+  const first = given === true ? usualPort : Number(given);
   const ports = LOCAL_MEMBERS.map((_, nth) => first + nth);
   if (!ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535)) {
-    throw new CommandError(`--kafka: expected the first of three ports, got ${kafka}`, EXIT.usage);
+    throw new CommandError(`${flag}: expected the first of three ports, got ${given}`, EXIT.usage);
   }
+  const addressOf = (port: number) => `${LOCAL_HOST}:${port}`;
   for (const port of ports) {
-    if (await isFree(port, LOCAL_HOST)) continue;
-    throw new CommandError(`cannot listen on port ${port}: choose three others with --kafka PORT`);
+    if (!taken.includes(addressOf(port)) && (await isFree(port, LOCAL_HOST))) continue;
+    throw new CommandError(`cannot listen on port ${port}: choose three others with ${flag} PORT`);
   }
-  return ports.map((port) => `${LOCAL_HOST}:${port}`);
+  return ports.map(addressOf);
 }
 
 /** What the death of a node means, and how it is started again. */
@@ -232,6 +245,7 @@ interface Shown {
   readonly profileFile: string;
   readonly text: DemoText;
   readonly kafkaBrokers: readonly string[];
+  readonly restUrls: readonly string[];
 }
 
 async function printJson(cluster: LocalCluster, shown: Shown): Promise<void> {
@@ -242,6 +256,7 @@ async function printJson(cluster: LocalCluster, shown: Shown): Promise<void> {
       address: cluster.addressOf(name),
       pid: cluster.pidOf(name),
       kafka: shown.kafkaBrokers[nth],
+      rest: shown.restUrls[nth],
     };
   });
   const output = new Output();
@@ -266,6 +281,7 @@ async function printLines(cluster: LocalCluster, shown: Shown): Promise<void> {
     ...(shown.kafkaBrokers.length > 0
       ? [`Kafka brokers: ${bold(shown.kafkaBrokers.join(","))}`]
       : []),
+    ...(shown.restUrls.length > 0 ? [`REST: ${bold(shown.restUrls.join(" "))}`] : []),
     `console: ${shown.url}`,
     "",
     "Try in another terminal, in this folder, with this or any other file:",
@@ -274,8 +290,19 @@ async function printLines(cluster: LocalCluster, shown: Shown): Promise<void> {
     bold(`  ${program} consume ${span} | diff - ${file}`),
     bold(`  ${program} consume --follow`),
     bold(`  ${program} members`),
+    ...shown.restUrls
+      .slice(0, 1)
+      .map((url) => bold(`  ${curlOf(cluster.profile())} ${url}/topics`)),
     "",
     `Ctrl-C stops the cluster and keeps its data; ${program} dev --fresh starts with an empty log.`,
   ];
   for (const line of lines) await output.line(line);
+}
+
+/** The command curl with the certificate that the profile uses by default. */
+function curlOf({ ca, subjects, as }: TlsProfile): string {
+  const flags = Object.entries({ cacert: ca, ...subjects[as] }).map(
+    ([flag, file]) => `--${flag} ${quoted(path.relative(process.cwd(), file))}`,
+  );
+  return `curl ${flags.join(" ")}`;
 }

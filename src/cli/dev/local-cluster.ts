@@ -41,6 +41,8 @@ export interface LocalClusterOptions {
   readonly electionTimeoutMs: number;
   /** The plaintext Kafka listener of each member. */
   readonly kafkaBrokers?: readonly string[];
+  /** The REST listener of each member, which has TLS. */
+  readonly restAddresses?: readonly string[];
   readonly firstSettings?: SettingChanges;
   /** The folder or bucket for offloaded records. */
   readonly offloadTo?: string;
@@ -206,7 +208,10 @@ export class LocalCluster {
     if (this.#options.offloadTo !== undefined) flags["offload-to"] = this.#options.offloadTo;
     const { CAIRN_INDEX: index } = process.env;
     if (index !== undefined && index !== "") flags["index"] = index;
-    const broker = this.#options.kafkaBrokers?.[this.names.indexOf(member.name)];
+    const nth = this.names.indexOf(member.name);
+    const rest = this.#options.restAddresses?.[nth];
+    if (rest !== undefined) flags["rest-addr"] = rest;
+    const broker = this.#options.kafkaBrokers?.[nth];
     const kafka =
       broker === undefined
         ? []
