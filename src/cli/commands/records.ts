@@ -76,10 +76,9 @@ export function addConsume(root: Command): void {
       .option("--count <N>", "at most N records; without --until, wait for N")
       .option("-f, --follow", "wait for new records until Ctrl-C")
       .addOption(
-        new Option("-g, --group <NAME>", "continue where this group stands, and commit").conflicts([
-          "from",
+        new Option("-g, --group <NAME>", "continue where this group stands, and commit").conflicts(
           "partition",
-        ]),
+        ),
       ),
   )
     .notes(`Example:

@@ -18,7 +18,14 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Place, placeOf } from "../../terminal/notation/place.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
-import { type ClusterFlags, type PlaceFlags, placeFlagsOf, wholeNumber } from "../hints.ts";
+import {
+  type ClusterFlags,
+  hintWithName,
+  type PlaceFlags,
+  placeFlagsOf,
+  quoted,
+  wholeNumber,
+} from "../hints.ts";
 import { GroupExport } from "./group-export.ts";
 import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
 import { earliestAppend, parseUntil, select, skipsRecords, type Until } from "./selection.ts";
@@ -43,6 +50,7 @@ const FIRST_LEAVE_MS = 500;
 const LEAVE_MS = 10;
 
 export async function runConsume(flags: ConsumeFlags): Promise<void> {
+  refuseGroupWithPlace(flags);
   const last = flags.last === undefined ? null : wholeNumber("--last", flags.last);
   const nowMs = Date.now();
   const place = placeOf(flags.from, nowMs);
@@ -382,4 +390,13 @@ class Chunk {
       this.write().catch(() => undefined);
     });
   }
+}
+
+function refuseGroupWithPlace(flags: ConsumeFlags): void {
+  const { group, from, topic = DEFAULT_TOPIC } = flags;
+  if (group === undefined || from === undefined) return;
+  const options = `--topic ${quoted(topic)} --to ${quoted(from)}`;
+  const how = `move it with \`${hintWithName("groups reset", group, options, flags)}\``;
+  const what = "--from: does not go with --group, which continues where the group stands";
+  throw new CommandError(`${what}; ${how}`, EXIT.usage);
 }

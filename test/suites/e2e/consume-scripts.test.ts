@@ -58,6 +58,7 @@ test("it stops before an offset, and never waits with --until", async () => {
 
 test.each([
   ["--until 3 --follow", /cannot be used with/],
+  ["-t wide --group g --from 1h", /cairn groups reset g .*--topic wide --to 1h/],
   ["--from 5 --until 3", /--until: 3 is before/],
   ["--until soon", /--until: expected an offset/],
   ["-t wide --until 3", /--until: wide has 2 partitions.*--partition/],
