@@ -21,6 +21,16 @@ function watchWarnings(): () => unknown[] {
   return () => spy.mock.calls.map(([, options]) => Object(options).code);
 }
 
+test("JSON's null removes a key, whether it is stored as a tombstone or as text", async () => {
+  const name = await create("nulls", 1);
+  const topic = client.topic<number | null>(name, { codec: "json" });
+  await topic.append(["kept", "typed", "raw"].map((key) => ({ key, value: 1 })));
+  await topic.append([{ key: "typed", value: null }]);
+  await client.topic(name).append([{ key: "raw", value: "null" }]);
+  using table = await client.table(topic);
+  expect([...table]).toEqual([["kept", 1]]);
+});
+
 test("a table is complete when it resolves, reads like a Map, and tells of changes", async () => {
   const topic = client.topic<number | null>(await create("counts", 3), { codec: "json" });
   const model = new Map(Array.from({ length: 2000 }, (_, n) => [`k${n}`, n]));
