@@ -5,7 +5,7 @@ import { acceptsConnection } from "../adapters/sockets/probe.ts";
 import { isLoopbackAddress } from "../agent/config/member-names.ts";
 import { expiryOf } from "../agent/security/certificate-expiry.ts";
 import { CairnError } from "../client/client.ts";
-import { CLOSED } from "../client/connection/connection-errors.ts";
+import { CLOSED, CLOSED_WITHOUT_TLS } from "../client/connection/connection-errors.ts";
 import { hasCertificate } from "../client/connection/credentials.ts";
 import { readCertificates } from "../client/connection/pem-certificates.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
@@ -112,9 +112,11 @@ function counted(count: number, thing: string): string {
 async function askSlowMember(target: Target, address: string): Promise<Answer> {
   const answer = await askMember(target, address);
   if (!(answer.status instanceof CairnError) || isRefusal(answer.status.code)) return answer;
-  if (answer.status.message.includes(CLOSED)) return askMember(target, address);
+  const { message } = answer.status;
+  if (message.includes(CLOSED) || message.includes(CLOSED_WITHOUT_TLS))
+    return askMember(target, address);
   if (!(await acceptsConnection(address, CONNECT_MS))) return answer;
-  printNote(`${answer.status.message}: trying for ${SLOW_ANSWER_MS / 1000} s more`);
+  printNote(`${message}: trying for ${SLOW_ANSWER_MS / 1000} s more`);
   return askMember(target, address, SLOW_ANSWER_MS);
 }
 
