@@ -317,16 +317,22 @@ export class Attempts {
     return { later: isDurable.then(settle, (error) => this.#stopWith(error)) };
   }
 
-  #backOff({ runner, counts }: Attempt): Promise<Outcome> {
+  #backOff({ runner, counts, start }: Attempt): Promise<Outcome> {
     const { backoffMs } = this.#parts.policy;
+    const verdict = this.#parts.outages.awaitVerdict(start, counts.history, runner.ending);
     const doubledMs = backoffMs * 2 ** Math.min(counts.failures++, 30);
-    return retryAfter(runner, Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX)));
+    return retryAfter(runner, Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX)), verdict);
   }
 }
 
-/** Waits for up to `ms`. Jitter keeps records from retrying in step. */
-async function retryAfter(runner: PartitionRunner, ms: number): Promise<Outcome> {
+/** Waits for up to `ms`, and for `verdict`. Jitter keeps records from retrying in step. */
+async function retryAfter(
+  runner: PartitionRunner,
+  ms: number,
+  verdict: Promise<void> | null = null,
+): Promise<Outcome> {
   await runner.pause(Math.max(1, ms * (1 - Math.random() / 4)));
+  if (verdict !== null) await verdict;
   return runner.ending.aborted ? "left" : "again";
 }
 

@@ -8,8 +8,12 @@
 // lets one call begin at a time. A success proves only that the handler worked when the call began:
 // a slow call may have used the database before it went down.
 //
+// Until that is known, only a few of many failing records get quick retries. The others still get their
+// first call: a success behind a run of bad records blames only those that have failed before it.
+//
 // A *tick* numbers the beginnings and ends of calls, which the clock may be too coarse to order.
 
+import { untilAborted } from "../abort-signals.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
 
 /** The most records that an outage sets aside. */
@@ -19,6 +23,8 @@ const RELATED_MS = 600_000;
 /** The pause between two probes is a quarter of the outage so far, within these bounds. */
 const PROBE_PAUSE_MS_MIN = 100;
 const PROBE_PAUSE_MS_MAX = 5000;
+/** Bounds the wait for a verdict, because the records that are retried may never bring one. */
+const VERDICT_MS_MAX = 5000;
 
 /** What was known when a call began. */
 export interface CallStart {
@@ -42,6 +48,8 @@ export class FailureHistory {
 /** Failures of more than ASIDE_MAX records with no success between them. */
 interface Streak {
   lastTick: number;
+  /** The records whose quick retries go on, at most ASIDE_MAX + 1. */
+  readonly samples: Set<FailureHistory>;
 }
 
 /** The time in which records were held and none has succeeded. */
@@ -70,6 +78,8 @@ export class OutageWatch {
   readonly #partitionWaits = new Map<number, Wait>();
   #outage: { readonly sinceMs: number; probeAtMs: number } | null = null;
   #outageEndTick = 0;
+  /** Wakes the records that wait for a verdict. */
+  readonly #waiting = new Set<() => void>();
 
   constructor(
     clock: MemberClock,
@@ -103,6 +113,7 @@ export class OutageWatch {
     this.#wait = null;
     this.#partitionWaits.delete(call.partition);
     this.endOutage();
+    this.#announceVerdict();
   }
 
   /** Counts a failure that a retry might fix. `record` is the same in all retry topics. */
@@ -117,7 +128,7 @@ export class OutageWatch {
     if (history.firstTick <= this.#excusedTick) history.firstTick = tick;
     history.lastTick = tick;
     if (this.#haveManyFailedSince(this.#succeededTick)) {
-      this.#streak ??= { lastTick: tick };
+      this.#streak ??= { lastTick: tick, samples: new Set() };
       this.#streak.lastTick = tick;
       history.streak = this.#streak;
     }
@@ -126,6 +137,30 @@ export class OutageWatch {
     const pauseMs = Math.max(PROBE_PAUSE_MS_MIN, (nowMs - this.#outage.sinceMs) / 4);
     this.#outage.probeAtMs = nowMs + Math.min(pauseMs, PROBE_PAUSE_MS_MAX);
     if (this.#isPatienceOver(call)) this.endOutage();
+  }
+
+  /**
+   * Delays the quick retry of a record that has just failed among many, until a call succeeds or an
+   * outage begins. A few records can show which it is. Null if the record need not wait.
+   */
+  awaitVerdict(
+    call: CallStart,
+    history: FailureHistory,
+    ending: AbortSignal,
+  ): Promise<void> | null {
+    const { streak } = history;
+    if (streak?.lastTick !== history.lastTick || this.#outage !== null) return null;
+    if (call.provenTick > history.firstTick || this.#isPatienceOver(call)) return null;
+    if (streak.samples.size <= ASIDE_MAX) streak.samples.add(history);
+    if (streak.samples.has(history)) return null;
+    return untilAborted([ending], (wake) => {
+      const cancel = this.#clock.alarm(Math.min(VERDICT_MS_MAX, this.#patienceMs), wake);
+      this.#waiting.add(wake);
+      return () => {
+        cancel();
+        this.#waiting.delete(wake);
+      };
+    });
   }
 
   /** Decides about a record that has just failed its last retry. False if it may be set aside. */
@@ -144,6 +179,7 @@ export class OutageWatch {
     if (isHeldAgain && this.#outage === null) {
       this.#outage = { sinceMs: nowMs, probeAtMs: nowMs };
       this.#changed({ error });
+      this.#announceVerdict();
     }
     return true;
   }
@@ -154,6 +190,10 @@ export class OutageWatch {
     this.#outage = null;
     this.#outageEndTick = ++this.#tick;
     this.#changed(null);
+  }
+
+  #announceVerdict(): void {
+    for (const wake of this.#waiting) wake();
   }
 
   #haveManyFailedSince(tick: number): boolean {

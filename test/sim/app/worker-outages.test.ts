@@ -83,6 +83,38 @@ test.each<[string, number, WorkOptions]>([
   })(),
 );
 
+test(
+  "only a few records get quick retries before an outage is known",
+  alone(async (client) => {
+    await fill(client, 1, 3000);
+    const tried = new Set<number>();
+    const retried = new Set<number>();
+    const service = new Service(client, { order: "key", concurrency: 30 }, ({ offset }) =>
+      (tried.has(offset) ? retried : tried).add(offset),
+    );
+    service.isUp = false;
+    await until(() => service.worker.state === "outage");
+    expect(retried.size).toBeLessThanOrEqual(30);
+    expect(service.calls).toBeLessThanOrEqual(tried.size + 100);
+    service.isUp = true;
+    await service.finish(3000);
+    expect(service.aside).toBe(0);
+  }),
+);
+
+test(
+  "bad records that are retried without end do not keep others from their retries",
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    await append(client, "bad", 100);
+    await append(client, "good", 100);
+    const service = new Service(client, { ...BY_KEY, retries: Infinity }, () => undefined);
+    await service.lose(MINUTE_MS);
+    await service.finish(100);
+    expect(service.worker.counts).toMatchObject({ done: 100, dead: 0 });
+  }),
+);
+
 test.each<[string, (delivery: Delivery, isUp: boolean) => unknown]>([
   ["slow calls from before it succeed", ({ offset }, isUp) => isUp && sleep(100 * (offset % 50))],
   ["calls fail only after it has ended", ({ offset }, isUp) => sleep(isUp ? 5 : 20_000 + offset)],
