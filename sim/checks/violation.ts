@@ -156,7 +156,7 @@ export const PROPERTIES = {
   "key-stored-once":
     "Within its window, one request is stored for an idempotency key, and only once.",
   "key-answer":
-    "An append with an idempotency key is told where its own records are, and a repeat the same.",
+    "An append with an idempotency key gets the place of its own records, and a repeat the same.",
   "living-stay": "A producer, a transactional id or a group is forgotten only when it may be.",
   "aborted-append": "An append that was refused is not in the log.",
   phantom: "Every record in the log was appended by a client.",

@@ -191,7 +191,7 @@ export class TopicAnswers {
     if (topic === undefined || head === null || draft.kind !== "records") return;
     const says = `${node} acknowledges records for ${placeOf(topic)} at offset ${offset}, entry ${index}`;
     const version = this.#model.topicAt(topic.name, index);
-    // A repeat is told how the first request was divided, which may be before the topic grew.
+    // A repeat gets the division of the first request, which may be from before the topic grew.
     const isRepeat = duplicate && draft.idempotency !== undefined;
     const place = isRepeat ? { ...topic, partition: answer.partition ?? 0 } : topic;
     const partition = version === null ? null : partitionIn(version, place);

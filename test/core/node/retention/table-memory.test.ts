@@ -152,7 +152,7 @@ test("a node with less memory opens larger tables, and removes no offsets", () =
   expect(node.commit("new")).toBe("ok");
 });
 
-test("an id that is removed to make room for its own transaction is told so", () => {
+test("an id that is removed to make room for its own transaction gets a refusal", () => {
   const node = start();
   node.init("oldest", 7);
   node.produce(7, 0, "oldest");
