@@ -9,6 +9,7 @@ import { Metadata } from "../src/api/kafka/protocol/cluster-apis.ts";
 import { encodeResponse } from "../src/api/kafka/protocol/messages.ts";
 import { type Api, NO_UUID } from "../src/api/kafka/protocol/schema.ts";
 import { TopicRequests } from "../src/api/service/requests/topics.ts";
+import { Slices } from "../src/api/service/slices.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term, WallMs } from "../src/core/base/ids.ts";
 import { controlDraft, draftIn, trimOf } from "../src/core/entries/control.ts";
 import { type Draft, headOf } from "../src/core/entries/entry.ts";
@@ -138,29 +139,29 @@ async function metadataStepMs(
     kafkaAddress: `n${nth}:9092`,
   }));
   const status = () => ({ founding: null, clusterId: NO_UUID, members, leader: "n1", term: 1 });
-  const service = {
-    node: { ask },
-    access,
-    status,
-    topics: new TopicRequests({ ask } as never, access as never, {} as never),
-  };
   const timer = new StepTimer();
-  const after = (_ms: number, task: () => void) => {
+  const slices = new Slices({ now: () => (1000 * performance.now()) as Instant }, (task) => {
     timer.lap();
-    task();
-  };
+    setImmediate(task);
+  });
+  const node = { ask, slices };
+  const topics = new TopicRequests(node as never, access as never, {} as never);
+  const service = { node, access, status, slices, topics };
   const header = { version: Metadata.versions[1], correlationId: 0 };
   const clock = { now: () => 0 };
   const call = {
     ...header,
     service,
-    after,
     caller: {},
     software: "",
     clock,
     history: new StatusHistory({ service, clock } as never),
   } as unknown as Call;
-  const topics = named?.map(({ name }) => ({ name, topicId: NO_UUID })) ?? null;
-  encodeResponse<Api>(Metadata, header, await METADATA_HANDLERS[0]?.handle({ topics }, call));
+  const asked = named?.map(({ name }) => ({ name, topicId: NO_UUID })) ?? null;
+  encodeResponse<Api>(
+    Metadata,
+    header,
+    await METADATA_HANDLERS[0]?.handle({ topics: asked }, call),
+  );
   return timer.lap();
 }
