@@ -59,6 +59,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
   const config = configOf({ "backup-to": "s3://vault", "s3-endpoint": "http://127.0.0.1:1" });
   const host = {
     status: () => ({ name: "n1", state: "serving", members: [{ id: "n1" }] }),
+    limits: () => [],
     survey: () => ({
       setups: [],
       settings: {},

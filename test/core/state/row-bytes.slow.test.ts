@@ -1,63 +1,14 @@
 // The estimates of src/core/state/row-bytes.ts are not below what the rows take in the heap, nor far above.
 
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { KAFKA_IDS, Leader } from "../../../bench/ageing/leader.ts";
-import { storeObject } from "../../../bench/limits/state-only.ts";
-import { ownHeap } from "../../../src/agent/garbage-limit.ts";
-import type { Offset } from "../../../src/core/base/ids.ts";
-import { NEW_TOPIC_SETTINGS } from "../../../src/core/entries/topics.ts";
-import { weighTables } from "../../../src/core/state/table-bytes.ts";
 
-const ROWS = 8000;
-const heap = ownHeap();
-/** As a decoder makes it, and not a rope. */
-const name = (nth: number) => Buffer.from(`some-name-${nth}`).toString();
-
-function create(leader: Leader, nth: number, partitions: number): void {
-  const topic = { name: name(nth), partitions, settings: { ...NEW_TOPIC_SETTINGS } };
-  leader.change({ kind: "topic", change: { kind: "create", ...topic } });
-}
-
-const ADD: Record<string, (leader: Leader, nth: number) => void> = {
-  producers(leader, nth) {
-    for (let sequence = 0; sequence < 8; sequence++)
-      leader.produce(1, { producerId: KAFKA_IDS + nth, sequence });
-  },
-  "transactional ids": (leader, nth) => leader.transact(name(nth), KAFKA_IDS + nth, 0),
-  "open transactions"(leader, nth) {
-    leader.transact(name(nth), KAFKA_IDS + nth, 0);
-    for (let sequence = 0; sequence < 8; sequence++)
-      leader.produce(1, { producerId: KAFKA_IDS + nth, sequence }, name(nth));
-  },
-  groups: (leader, nth) => leader.commit(name(nth), 1),
-  offsets: (leader, nth) => leader.commit(name(nth), 20),
-  cursors: (leader, nth) =>
-    leader.change({ kind: "cursor", name: name(nth), offset: 0 as Offset, ttlMs: 0 }),
-  topics: (leader, nth) => create(leader, nth, 1),
-  partitions(leader, nth) {
-    if (nth % 100 === 0) create(leader, nth, 1000);
-    for (let each = 1; each <= 10; each++) leader.produce(20 + 10 * nth + each, {});
-  },
-  objects(leader, nth) {
-    if (nth % 100 === 0) create(leader, nth, 1);
-    storeObject(leader, name(nth - (nth % 100)), nth + 1);
-  },
-};
-
-function liveBytes(): number {
-  heap.collect("major");
-  heap.collect("major");
-  const { heapBytes, bufferBytes } = heap.usage();
-  return heapBytes + bufferBytes;
-}
-
-test.each(Object.entries(ADD))("%s", (_, add) => {
-  const leader = new Leader(20);
-  const [before, weighed] = [liveBytes(), weighTables(leader.state)];
-  for (let nth = 0; nth < ROWS; nth++) add(leader, nth);
-  const checkpoint = leader.state.encodeCommitted();
-  const ratio = (weighTables(leader.state) - weighed) / (liveBytes() - before);
-  expect([leader.refusals, checkpoint.length > 0]).toEqual([0, true]);
-  expect(ratio).toBeGreaterThan(0.9);
-  expect(ratio).toBeLessThan(2);
-});
+test("each kind of row takes about its estimate", async () => {
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    "dist/bench/limits/row-sizes.js",
+  ]);
+  const ratios = Object.entries<number>(JSON.parse(stdout));
+  expect(ratios.length).toBeGreaterThan(8);
+  expect(ratios.filter(([, ratio]) => !(ratio > 0.9 && ratio < 2))).toEqual([]);
+}, 120_000);
