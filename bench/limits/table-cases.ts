@@ -96,7 +96,7 @@ export const TABLE_CASES: Readonly<Record<string, LimitCase>> = {
   },
   "aborted-ranges": {
     limit: ABORTED_RANGES_MAX,
-    neededBytes: 2 * GB,
+    neededBytes: 3 * GB,
     async prepare(bed) {
       await prepare(bed);
       await openTransaction(bed, "oldest", PARTITIONS_MAX);
