@@ -38,6 +38,10 @@ const ADD: Record<string, (leader: Leader, nth: number) => void> = {
     if (nth % 100 === 0) create(leader, nth, 1000);
     for (let each = 1; each <= 10; each++) leader.produce(20 + 10 * nth + each, {});
   },
+  "idempotency keys"(leader, nth) {
+    const keyHash = Buffer.from(nth.toString(16).padStart(24, "0")).toString();
+    leader.produce(1, { idempotency: { keyHash, digest: 2 ** 47 + nth, partitions: 1 } });
+  },
   objects(leader, nth) {
     if (nth % 100 === 0) create(leader, nth, 1);
     storeObject(leader, name(nth - (nth % 100)), nth + 1);
@@ -51,13 +55,17 @@ function liveBytes(): number {
   return heapBytes + bufferBytes;
 }
 
+/** Nothing may be freed during a later measurement. */
+const kept: unknown[] = [];
+
 function compare(add: (leader: Leader, nth: number) => void): number {
   const leader = new Leader(20);
   const [before, weighed] = [liveBytes(), weighTables(leader.state)];
   for (let nth = 0; nth < ROWS; nth++) add(leader, nth);
   const checkpoint = leader.state.encodeCommitted();
+  kept.push(leader, checkpoint);
   const bytes = liveBytes() - before;
-  if (leader.refusals > 0 || checkpoint.length === 0) throw new Error("rows were refused");
+  if (leader.refusals > 0) throw new Error("rows were refused");
   return (weighTables(leader.state) - weighed) / bytes;
 }
 

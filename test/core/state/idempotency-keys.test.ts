@@ -1,10 +1,7 @@
-// The table of idempotency keys: its bytes, what a truncation undoes, and its memory.
+// The table of idempotency keys: its bytes, and what a truncation undoes. row-bytes.slow.test.ts has its memory.
 
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import type { LogIndex, Term, WallMs } from "../../../src/core/base/ids.ts";
-import { CLUSTER_SETTINGS } from "../../../src/core/entries/cluster-settings.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import { clockDraft, type Draft, headOf } from "../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
@@ -76,22 +73,4 @@ test("a checkpoint has the keys in their order, and no section without any", () 
   append(state, expiry(hash(1), hash(2)));
   commit(state);
   expect(splitSections(state.encodeCommitted()).sections.keys).toBeUndefined();
-});
-
-test("a full table takes less than 8 MiB, also after its keys have changed", () => {
-  setFlagsFromString("--expose-gc");
-  const measure = () => {
-    runInNewContext("gc()");
-    return process.memoryUsage().heapUsed;
-  };
-  const max = CLUSTER_SETTINGS["idempotency-keys-max"].standard;
-  const state = State.empty(10);
-  const before = measure();
-  for (let nth = 0; nth < 2 * max; nth++) {
-    append(state, keyed(nth));
-    if (nth >= max) state.keys.expire(hash(nth - max));
-    commit(state);
-  }
-  const bytes = measure() - before;
-  expect([state.keys.size, bytes < 8 * 2 ** 20]).toEqual([max, true]);
 });
