@@ -24,7 +24,7 @@ import { type NamedRun, SHRINK_SECONDS, seedRun, unlessItHangs } from "./command
 import { diffWithout } from "./commands/inspect-main.ts";
 import { importMutants } from "./commands/mutants.ts";
 import { type RunOptions, runOne } from "./commands/one-run.ts";
-import { writePage } from "./commands/page.ts";
+import { prepareOutput, preparePage } from "./commands/page.ts";
 import { replay } from "./commands/replay.ts";
 import { shrinkMain } from "./commands/shrink-main.ts";
 import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
@@ -164,11 +164,12 @@ async function run(options: Options, print: Print): Promise<number> {
   if (options.replay !== undefined) return replay(options.replay);
   if (options.seeds !== undefined)
     return (options.rows ? printRows : runSeeds)(options.seeds, options, print);
-  const { mutant, without, page, profile } = options;
+  const { mutant, without, profile } = options;
   const given = options.plan === undefined ? null : planRun(options.plan);
+  const runOptions = await prepareFiles(options);
   if (mutant !== undefined) {
     const { runMutant } = await importMutants();
-    return runMutant(mutant, given ?? options.seed ?? null, options, print);
+    return runMutant(mutant, given ?? options.seed ?? null, runOptions, print);
   }
   if (without !== undefined && given === null && options.diff === undefined)
     throw new UsageError("--without works only with --diff or --plan");
@@ -176,10 +177,16 @@ async function run(options: Options, print: Print): Promise<number> {
   const named = given ?? seedRun(seed, profile);
   return unlessItHangs(named, print, async () => {
     if (without !== undefined) return diffWithout(named.plan, without, print);
-    if (page !== undefined)
-      await writePage(page, given === null ? { seed, profile } : { plan: given.plan });
-    return runOne(named, options, print);
+    return runOne(named, runOptions, print);
   });
+}
+
+/** Checks the output files before the run, which may take minutes. */
+async function prepareFiles(options: Options): Promise<RunOptions> {
+  const { draw, trace, page } = options;
+  if (draw !== undefined) prepareOutput("--draw", draw);
+  if (trace !== undefined) prepareOutput("--trace", trace);
+  return page === undefined ? options : { ...options, pageFile: await preparePage(page) };
 }
 
 /** Checks that one seed or plan is deterministic. */
@@ -210,9 +217,9 @@ function checkSingleRunOptions(options: Options, modes: readonly string[]): void
   if (trace !== undefined && (!endsInOne || without !== undefined))
     throw new UsageError("--trace works only with --seed or --plan");
   if (draw !== undefined && !isWhole)
-    throw new UsageError("--draw works only with --seed or --plan, and without --until");
-  if (page !== undefined && (!isOne || modes.length === 0 || without !== undefined))
-    throw new UsageError("--page works only with --seed or --plan");
+    throw new UsageError("--draw works only with --seed, --plan or --mutant, and without --until");
+  if (page !== undefined && (!endsInOne || without !== undefined))
+    throw new UsageError("--page works only with --seed, --plan or --mutant");
   if (diff !== undefined && without === undefined)
     throw new UsageError("--diff needs --without MISHAP");
   if (without !== undefined && !modes.every((mode) => mode === "diff" || mode === "plan"))

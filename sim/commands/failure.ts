@@ -38,6 +38,8 @@ export interface NamedRun {
   readonly flags: string;
   /** The bug that this build has. */
   readonly mutant?: string | undefined;
+  /** What its plan was drawn from, unless the plan was written or shrunk. */
+  readonly drawn?: { readonly seed: string; readonly profile: Profile } | undefined;
 }
 
 export function seedRun(seed: string, profile: Profile): NamedRun {
@@ -45,6 +47,7 @@ export function seedRun(seed: string, profile: Profile): NamedRun {
     plan: drawSeed(seed, profile),
     name: `seed ${seed}`,
     flags: `--seed ${seed}${flagOf(profile)}`,
+    drawn: { seed, profile },
   };
 }
 
@@ -58,15 +61,18 @@ export function commandOf({ flags, mutant }: Pick<NamedRun, "flags" | "mutant">)
   return [SIM_COMMAND, flags, mutant && `--mutant ${mutant}`].filter(Boolean).join(" ");
 }
 
-/** Prints everything but the last two lines, which are the command and the verdict. */
+/**
+ * Prints everything but the last two lines, which are the command and the verdict. Returns the run
+ * that it has explained.
+ */
 export async function printFailure(
   run: NamedRun,
   report: RunReport,
   shrinkSeconds: number,
   print: Print,
-): Promise<void> {
+): Promise<NamedRun> {
   const { violation } = report;
-  if (violation === null) return;
+  if (violation === null) return run;
   if (shrinkSeconds > 0 && violation.fuzzer === undefined)
     print(`${run.name} fails (${labelOf(violation)}); shrinking for about ${shrinkSeconds} s`);
   const small = shrinkSeconds > 0 ? await shrinkBriefly(run.plan, report, shrinkSeconds) : null;
@@ -79,6 +85,7 @@ export async function printFailure(
   if (small !== null && violation.fuzzer === undefined)
     for (const line of ["", ...describeShrunk(run.plan, plan)]) print(line);
   for (const line of ["", ...(await explain(plan, violation)), "", ...saved]) print(line);
+  return small === null ? run : { ...run, plan, name: `${run.name} (shrunk)`, drawn: undefined };
 }
 
 /** The property, or the name of the fuzzer. */

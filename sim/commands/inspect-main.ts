@@ -1,7 +1,7 @@
 // The command line for a closer look at one run: stopped at an instant, compared with itself
 // without a fault, or written to a trace file.
 
-import { closeSync, mkdirSync, openSync, writeFileSync, writeSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, writeSync } from "node:fs";
 import path from "node:path";
 import { withSourceLines } from "../explain/stacks.ts";
 import { describeDivergence, diffRuns, NoSuchFault, withoutFault } from "../observe/diff.ts";
@@ -68,9 +68,4 @@ export async function withTraceFile<T>(
     flush();
     closeSync(descriptor);
   }
-}
-
-export function writeDrawing(file: string, drawing: string): void {
-  mkdirSync(path.dirname(path.resolve(file)), { recursive: true });
-  writeFileSync(file, drawing);
 }

@@ -1,7 +1,5 @@
 // `npm run sim` with one seed or plan: runs it, and prints its story or the explanation of its failure.
 
-import { drawingOf } from "../observe/drawing.ts";
-import { DrawingRecorder } from "../observe/drawing-recorder.ts";
 import type { Observer } from "../observe/observer.ts";
 import {
   describeLosses,
@@ -17,14 +15,14 @@ import { runPlanAsync } from "../run-async.ts";
 import { BegunFaults, isProven } from "../tools/plan-proof.ts";
 import type { Print } from "./command-line.ts";
 import { commandOf, type NamedRun, printFailure } from "./failure.ts";
-import { runInspection, withTraceFile, writeDrawing } from "./inspect-main.ts";
+import { runInspection, withTraceFile } from "./inspect-main.ts";
+import { type ViewFiles, writeViews } from "./page.ts";
 
-export interface RunOptions {
+export interface RunOptions extends ViewFiles {
   /** Seconds for shrinking a failure. */
   readonly shrink: number;
   readonly until?: number;
   readonly trace?: string;
-  readonly draw?: string;
   readonly verbose?: boolean;
   readonly json?: boolean;
 }
@@ -34,6 +32,7 @@ const MORE = "more:   --verbose for the whole story, --trace FILE for all events
 /** Returns the exit code. */
 export async function runOne(run: NamedRun, options: RunOptions, print: Print): Promise<number> {
   const { trace: file, until } = options;
+  if (until !== undefined) await writeViews(run, options);
   const look = (observers: readonly Observer[]) =>
     until === undefined
       ? runAndPrint(run, options, print, observers)
@@ -57,9 +56,8 @@ async function runAndPrint(
   const hasFuzzers = fuzzersOf(plan).length > 0;
   if (!hasFuzzers) printAll(...heading);
   const [trace, summary, begun] = [new Trace(), new RunSummary(), new BegunFaults()];
-  const sketch = options.draw === undefined ? null : new DrawingRecorder();
   const began = performance.now();
-  const watchers = [trace, summary, begun, ...(sketch?.observers ?? []), ...observers];
+  const watchers = [trace, summary, begun, ...observers];
   const ran = await runPlanAsync(plan, watchers);
   const wallMs = performance.now() - began;
   const gaps: string[] = [];
@@ -67,9 +65,8 @@ async function runAndPrint(
   const provesNothing =
     ran.verdict === "pass" && !isProven(plan, hasStruck, (text) => gaps.push(`warning: ${text}`));
   const report: RunReport = provesNothing ? { ...ran, verdict: "unknown" } : ran;
-  if (options.draw !== undefined && sketch !== null)
-    writeDrawing(options.draw, drawingOf(sketch, report, name));
   if (options.json === true) {
+    await writeViews(run, options, report.verdict);
     print(JSON.stringify({ ...report, wallMs: Math.round(wallMs) }));
     return EXIT_CODES[report.verdict];
   }
@@ -83,7 +80,8 @@ async function runAndPrint(
     printAll(...summary.lines(plan, report), "", ...describeLosses(report), ...gaps);
   }
   if (violation === null) printAll(...describeViolation(report));
-  else await printFailure(run, report, options.shrink, print);
+  const explained = await printFailure(run, report, options.shrink, print);
+  await writeViews(explained, options, report.verdict);
   const more = options.draw === undefined ? `${MORE}, --draw run.svg for a picture` : MORE;
   printAll(
     ...(options.draw === undefined ? [] : [`drawn:  ${options.draw}`]),

@@ -1,53 +1,104 @@
-// Writes the simulator's page (sim/tools/page) to a file, set to one run. The page runs it again itself,
-// unless it has programs or old data: a browser cannot run these, so it gets a recording.
+// `--page` and `--draw`: write a run as the simulator's page (sim/tools/page), and as a picture.
+// The page runs a plan again itself. If a browser cannot do that, the page gets a recording.
 
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { encodePlan, type Plan } from "../plan/plan.ts";
-import type { Profile } from "../plan/profiles.ts";
+import { drawingOf } from "../observe/drawing.ts";
+import { DrawingRecorder } from "../observe/drawing-recorder.ts";
+import { encodeBriefly } from "../plan/plan-draft.ts";
 import { hasPrograms } from "../plan/programs.ts";
-import { drawSeed } from "../plan/swarm.ts";
+import type { VerdictName } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { endingOf } from "../tools/page/engine.ts";
 import type { Timeline } from "../tools/page/timeline.ts";
 import { TimelineRecorder } from "../tools/page/timeline-recorder.ts";
 import { UsageError } from "./command-line.ts";
+import type { NamedRun } from "./failure.ts";
 
 const PAGE = fileURLToPath(new URL("../tools/page/page.html", import.meta.url));
 /** Builds the page if one of its sources has changed. Exists only in a clone of the repository. */
 const BUILDER = new URL("../../../scripts/page.mjs", import.meta.url);
 
-/** A run by its seed, or a plan. */
-export type Shown = { readonly seed: string; readonly profile: Profile } | { readonly plan: Plan };
+/** A page that is yet to be written. It carries its text, because a mutant's build has none. */
+export interface PageFile {
+  readonly file: string;
+  readonly html: string;
+}
 
-export async function writePage(file: string, shown: Shown): Promise<void> {
-  const plan = "plan" in shown ? shown.plan : drawSeed(shown.seed, shown.profile);
-  if (hasPrograms(plan) || plan.oldData !== undefined) {
-    const recorder = new TimelineRecorder();
-    const report = await runPlanAsync(plan, [recorder]);
-    return writeTimeline(file, recorder.timeline(endingOf(report, "recorded in Node.js")));
+export interface ViewFiles {
+  readonly draw?: string | undefined;
+  readonly pageFile?: PageFile | undefined;
+}
+
+/** Makes the folder of an output file. Throws UsageError if the file cannot be written. */
+export function prepareOutput(flag: string, file: string): void {
+  try {
+    const folder = path.dirname(path.resolve(file));
+    mkdirSync(folder, { recursive: true });
+    const found = statSync(path.resolve(file), { throwIfNoEntry: false });
+    if (found?.isDirectory() === true || file.endsWith("/")) throw new Error("it is a directory");
+    accessSync(found === undefined ? folder : file, constants.W_OK);
+  } catch (error) {
+    throw new UsageError(`${flag}: cannot write ${file}: ${(error as Error).message}`);
   }
-  const address = new URLSearchParams(
-    "plan" in shown ? { plan: JSON.stringify(JSON.parse(encodePlan(shown.plan))) } : shown,
-  );
-  await write(file, (page) => page.replace("<body>", `<body data-address="${address}">`));
 }
 
-/** Writes a page that shows a run as it was. The page cannot run it again. */
-export async function writeTimeline(file: string, timeline: Timeline): Promise<void> {
-  const text = JSON.stringify({ ...timeline, logs: [...timeline.logs] });
-  const data = text.replaceAll("<", "\\u003c");
-  await write(file, (page) => page.replace(' id="timeline">', (start) => start + data));
-}
-
-async function write(file: string, fill: (page: string) => string): Promise<void> {
+/** Checks the file and loads the empty page. */
+export async function preparePage(file: string): Promise<PageFile> {
+  prepareOutput("--page", file);
   if (existsSync(BUILDER)) {
     const { buildPage } = (await import(BUILDER.href)) as { buildPage: () => Promise<string> };
     await buildPage();
   }
   if (!existsSync(PAGE)) throw new UsageError("--page: this copy was built without the page");
-  mkdirSync(path.dirname(path.resolve(file)), { recursive: true });
-  writeFileSync(file, fill(readFileSync(PAGE, "utf8")));
+  return { file, html: readFileSync(PAGE, "utf8") };
+}
+
+/** Writes the files that were asked for. `verdict` is the command's, which also checks the plan. */
+export async function writeViews(
+  run: NamedRun,
+  { draw, pageFile }: ViewFiles,
+  verdict?: VerdictName,
+): Promise<void> {
+  const { plan, mutant } = run;
+  const name = mutant === undefined ? run.name : `${run.name} with the bug ${mutant}`;
+  if (draw !== undefined) {
+    const sketch = new DrawingRecorder();
+    const report = await runPlanAsync(plan, sketch.observers);
+    writeFileSync(draw, drawingOf(sketch, { ...report, verdict: verdict ?? report.verdict }, name));
+  }
+  if (pageFile === undefined) return;
+  if (mutant !== undefined || hasPrograms(plan) || plan.oldData !== undefined) {
+    const recorder = new TimelineRecorder();
+    const report = await runPlanAsync(plan, [recorder]);
+    writeTimeline(pageFile, recorder.timeline(endingOf(report, `${name}, recorded in Node.js`)));
+    return;
+  }
+  const address = new URLSearchParams(
+    run.drawn ?? { plan: JSON.stringify(JSON.parse(encodeBriefly(plan))) },
+  );
+  write(pageFile, "<body", ` data-address="${address}"`);
+}
+
+/** Writes a page that shows a run as it was. The page cannot run it again. */
+export function writeTimeline(page: PageFile, timeline: Timeline): void {
+  const text = JSON.stringify({ ...timeline, logs: [...timeline.logs] });
+  write(page, ' id="timeline">', text.replaceAll("<", "\\u003c"));
+}
+
+function write({ file, html }: PageFile, after: string, text: string): void {
+  writeFileSync(
+    file,
+    html.replace(after, () => after + text),
+  );
   process.stderr.write(`page     open ${pathToFileURL(path.resolve(file))} in a browser\n`);
 }

@@ -30,7 +30,7 @@ import {
   readPlan,
   runCommand,
 } from "./command-line.ts";
-import { writeTimeline } from "./page.ts";
+import { prepareOutput, preparePage, writeTimeline } from "./page.ts";
 
 interface Options {
   readonly seed?: string;
@@ -70,6 +70,7 @@ export async function simulate(
     );
   return runCommand(command, args, print, async () => {
     const options = command.opts<Options>();
+    if (options.page !== undefined) prepareOutput("--page", options.page);
     const plan =
       options.plan !== undefined
         ? readPlan(options.plan)
@@ -103,7 +104,8 @@ async function show(
 ): Promise<number> {
   const [trace, timeline] = [new ProtocolTrace(), new ProtocolTimeline()];
   const report = runProtocol(protocol, plan, [trace, timeline]);
-  if (options.page !== undefined) await writeTimeline(options.page, timeline.timeline(report));
+  if (options.page !== undefined)
+    writeTimeline(await preparePage(options.page), timeline.timeline(report));
   const { lines } = trace;
   const hidden = options.verbose === true ? 0 : Math.max(0, lines.length - FIRST_ROWS - LAST_ROWS);
   for (const line of lines.slice(0, FIRST_ROWS)) print(line);

@@ -26,6 +26,8 @@ export interface Extent {
 
 export interface Track {
   readonly name: NodeId;
+  /** The numbers of the clusters that the node has belonged to, in that order. */
+  readonly clusters: { readonly at: Instant; readonly number: number }[];
   readonly stretches: Stretch[];
   /** Crashes and damage. */
   readonly incidents: FormattedEvent[];
@@ -50,8 +52,8 @@ export class DrawingRecorder implements Observer {
   readonly tracks: Track[] = [];
   readonly cuts: Cut[] = [];
   readonly mishaps: { readonly at: Instant; readonly fault: PlannedFault | string }[] = [];
-  /** The highest commit index of any node, each time it grew. */
-  readonly commits: Extent[] = [];
+  /** By cluster: the highest commit index of any of its nodes, each time it grew. */
+  readonly commits = new Map<number, Extent[]>();
   readonly answers: { readonly at: Instant; readonly outcome: Outcome }[] = [];
   healedAt: Instant | null = null;
   recoveredAt: Instant | null = null;
@@ -69,7 +71,14 @@ export class DrawingRecorder implements Observer {
   attach(stage: Stage): void {
     this.#stage = stage;
     for (const { name } of stage.nodes)
-      this.tracks.push({ name, stretches: [], incidents: [], extents: [], starved: [] });
+      this.tracks.push({
+        name,
+        clusters: [],
+        stretches: [],
+        incidents: [],
+        extents: [],
+        starved: [],
+      });
   }
 
   nodeStarted(node: Computer): void {
@@ -118,8 +127,13 @@ export class DrawingRecorder implements Observer {
     const { lastIndex, commitIndex } = raft;
     const extents = this.tracks[node.place]?.extents;
     if (extents?.at(-1)?.lastIndex !== lastIndex) extents?.push({ at: this.#now, lastIndex });
-    if (commitIndex > (this.commits.at(-1)?.lastIndex ?? 0))
-      this.commits.push({ at: this.#now, lastIndex: commitIndex });
+    const number = this.#stage?.foundings?.of(node)?.number;
+    const clusters = this.tracks[node.place]?.clusters;
+    if (number !== undefined && clusters?.at(-1)?.number !== number)
+      clusters?.push({ at: this.#now, number });
+    const commits = this.commits.getOrInsertComputed(number ?? 1, () => []);
+    if (commitIndex > (commits.at(-1)?.lastIndex ?? 0))
+      commits.push({ at: this.#now, lastIndex: commitIndex });
   }
 
   mishapBegan(fault: PlannedFault): void {

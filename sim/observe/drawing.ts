@@ -3,6 +3,7 @@
 // give equal drawings.
 
 import type { Instant, NodeId } from "../../src/core/base/ids.ts";
+import { ruleOf } from "../checks/violation.ts";
 import type { RunReport } from "../run.ts";
 import type { Cut, DrawingRecorder, Extent, LaneRole, Stretch, Track } from "./drawing-recorder.ts";
 import { isFrame } from "./format.ts";
@@ -19,7 +20,10 @@ const PANEL = 110;
 const GAP = 46;
 
 const INK = "#222222";
-const [, BLUE = "", RED = "", GREEN = "", , ORANGE = ""] = COLOURS;
+const [, BLUE = "", RED = "", GREEN = "", PINK = "", ORANGE = ""] = COLOURS;
+/** The estimated width of a letter. */
+const LETTER = 6.3;
+const LINE = 17;
 
 const SHADES: Readonly<Record<LaneRole, string>> = {
   leader: BLUE,
@@ -47,15 +51,23 @@ export function drawingOf(
 ): string {
   const end = Math.max(report.simulatedMs * 1000, 1) as Instant;
   const x: Scale = (at) => round(LEFT + ((RIGHT - LEFT) * Math.min(at, end)) / end);
+  const hasClusters = sketch.tracks.some(({ clusters }) =>
+    clusters.some(({ number }) => number > 1),
+  );
   const tracks = [
     ...lanes.map((lane) => lane(x, end)),
-    ...sketch.tracks.map((track) => trackOf(track, sketch, x, end)),
+    ...sketch.tracks.map((track) => [
+      ...trackOf(track, sketch, x, end),
+      ...(hasClusters ? labelClusters(track, x) : []),
+    ]),
   ].map((shapes, nth) => group(TOP + nth * TRACK, shapes));
   const logsTop = TOP + tracks.length * TRACK + GAP;
   const answersTop = logsTop + PANEL + GAP;
   const bottom = answersTop + PANEL / 2;
-  const facts = (report.violation?.facts ?? []).filter((fact) => !isFrame(fact));
-  const height = bottom + 74 + facts.length * 17;
+  const legend = drawLegend();
+  const factsTop = bottom + 54 + legend.length * LINE;
+  const facts = describeFailure(report);
+  const height = factsTop + facts.length * LINE;
   return documentOf({ title, width: WIDTH, height, left: LEFT }, [
     plannedFaultsOf(sketch, x),
     ...ticksOf(end, x, bottom),
@@ -63,11 +75,29 @@ export function drawingOf(
     group(logsTop, logsOf(sketch, x, end)),
     group(answersTop, answersOf(sketch, x)),
     ...turningPointsOf(sketch, report, x, logsTop - GAP + 6, bottom),
-    legendOf(bottom + 50),
-    ...facts.map((fact, nth) =>
-      text(LEFT, bottom + 72 + nth * 17, `${nth + 1}. ${fact}`, fill(RED)),
-    ),
+    ...legend.map((row, nth) => group(bottom + 30 + nth * LINE, row)),
+    ...facts.map((line, nth) => text(LEFT, factsTop + nth * LINE, line, fill(RED))),
   ]);
+}
+
+/** The broken rule and its facts, in lines that fit the picture. */
+function describeFailure({ violation }: RunReport): string[] {
+  if (violation === null) return [];
+  const promise = ruleOf(violation.property);
+  const facts = violation.facts.filter((fact) => !isFrame(fact));
+  const line = new RegExp(`\\S.{0,${Math.floor((RIGHT - LEFT) / LETTER)}}(?= |$)|\\S+`, "g");
+  return [
+    ...(promise === null ? [] : [`Rule: ${promise}`]),
+    ...facts.map((fact, nth) => `${nth + 1}. ${fact}`),
+  ].flatMap((words) => words.match(line) ?? []);
+}
+
+/** Names the cluster above a track, from where the node belongs to it. */
+function labelClusters({ clusters }: Track, x: Scale): string[] {
+  return clusters.map(({ at, number }) => {
+    const words = `cluster ${number}`;
+    return text(Math.min(x(at), RIGHT - words.length * LETTER), -3, words, 'font-size="10"');
+  });
 }
 
 function titleOf(report: RunReport, name: string): string {
@@ -183,19 +213,25 @@ function cutOf(
 }
 
 function logsOf({ tracks, commits }: DrawingRecorder, x: Scale, end: Instant): string[] {
-  const all = [...tracks.flatMap(({ extents }) => extents), ...commits];
+  const all = [...tracks.flatMap(({ extents }) => extents), ...[...commits.values()].flat()];
   const most = Math.max(1, ...all.map(({ lastIndex }) => lastIndex));
   const y = (index: number) => round(PANEL - (PANEL * index) / most);
   const lines = tracks.map(({ name, extents }) => {
     const line = `<path d="${stepsOf(extents, x, y, end)}" fill="none" stroke="${BLUE}" stroke-opacity="0.45"/>`;
     return withTooltip(`the last entry in the log of ${name}`, line);
   });
-  const committed = `<path d="${stepsOf(commits, x, y, end)}" fill="none" stroke="${INK}" stroke-width="2"/>`;
+  const committed = [...commits].map(([cluster, extents]) => {
+    const line = `<path d="${stepsOf(extents, x, y, end)}" fill="none" stroke="${INK}" stroke-width="2"/>`;
+    const top = y(extents.at(-1)?.lastIndex ?? 0) - 4;
+    const label =
+      commits.size > 1 && extents.length > 0 ? text(RIGHT, top, `cluster ${cluster}`, END) : "";
+    return withTooltip("the last entry that is committed", line, label);
+  });
   return [
     text(LEFT - 10, 10, "entries", END),
     text(LEFT - 10, 26, String(most), END),
     ...lines,
-    withTooltip("the last entry that is committed", committed),
+    ...committed,
   ];
 }
 
@@ -231,7 +267,7 @@ function answersOf({ answers }: DrawingRecorder, x: Scale): string[] {
       isGood ? room - height : room,
       width - 1,
       height,
-      fill(isGood ? GREEN : ORANGE),
+      fill(isGood ? GREEN : PINK),
     );
     return withTooltip(`${count} ${what}`, shape);
   };
@@ -266,18 +302,38 @@ function turningPointsOf(
   });
 }
 
-function legendOf(y: number): string {
-  const stances = Object.entries(SHADES).filter(
-    ([stance]) => stance !== "down" && stance !== "failed",
-  );
-  const shades = stances.map(([stance, shade], nth) => {
-    const at = LEFT + nth * 100 + (nth > 3 ? 18 : 0);
-    return `${box(at, y - 10, 14, 11, fill(shade))}${text(at + 19, y, stance)}`;
+/** The rows of the legend: roles, faults, and the panels below the tracks. */
+function drawLegend(): string[][] {
+  const patch = (colour: string) => box(0, 3, 16, 11, fill(colour));
+  const line = (colour: string, more: string) => `<path d="M0 9h16" stroke="${colour}" ${more}/>`;
+  const roles = ["follower", "learner", "pre-candidate", "candidate", "paused"] as const;
+  const rows: (readonly [shape: string, words: string])[][] = [
+    [
+      [patch(SHADES.leader), "leader, with its term"],
+      ...roles.map((role) => [patch(SHADES[role]), role] as const),
+      [box(0, 7, 16, 4, fill(SHADES.paused)), "starved of CPU"],
+      [line("#bbbbbb", 'stroke-dasharray="2 3"'), "down"],
+    ],
+    [
+      [box(7, 4, 3, 9, fill(RED)), "a fault begins"],
+      [incidentOf("crash", 8), "crash or stop"],
+      [incidentOf("rot", 8), "damaged disk"],
+      [line(RED, 'stroke-width="3"'), "cut off"],
+      [line(RED, 'stroke-width="3" stroke-dasharray="5 3"'), "cut off one way"],
+    ],
+    [
+      [line(BLUE, 'stroke-opacity="0.45"'), "end of a node's log"],
+      [line(INK, 'stroke-width="2"'), "committed"],
+      [patch(GREEN), "acknowledged appends"],
+      [patch(PINK), "failed or unknown appends"],
+    ],
+  ];
+  return rows.map((row) => {
+    let next = LEFT;
+    return row.map(([shape, words]) => {
+      const at = round(next);
+      next += 36 + words.length * LETTER;
+      return `<g transform="translate(${at} 0)">${shape}${text(21, 13, words)}</g>`;
+    });
   });
-  const at = LEFT + stances.length * 100 + 18;
-  const cross = `<g transform="translate(${at + 4} ${y - 14})">${incidentOf("crash", 0)}</g>`;
-  const ring = `<g transform="translate(${at + 68} ${y - 14})">${incidentOf("rot", 0)}</g>`;
-  const cut = `<path d="M${at + 122} ${y - 4}h16" stroke="${RED}" stroke-width="3"/>`;
-  const words = [text(at + 13, y, "crash"), text(at + 77, y, "disk"), text(at + 143, y, "cut off")];
-  return [...shades, cross, ring, cut, ...words].join("");
 }

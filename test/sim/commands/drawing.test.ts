@@ -1,10 +1,10 @@
 // The picture of a run: it shows the roles and faults of each node, and where and why a run failed.
 // The same plan always gives the same picture.
 
-import { readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { main } from "../../../sim/main.ts";
 import { drawingOf } from "../../../sim/observe/drawing.ts";
 import { DrawingRecorder } from "../../../sim/observe/drawing-recorder.ts";
@@ -89,6 +89,59 @@ test("--draw writes the picture, of one whole run", async () => {
   } finally {
     rmSync(path.dirname(file), { recursive: true, force: true });
   }
+});
+
+function makeFolder(): string {
+  const folder = mkdtempSync(path.join(tmpdir(), "cairn-drawing-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+test.for(["--draw", "--page", "--trace"])("%s refuses a bad path before the run", async (flag) => {
+  const folder = makeFolder();
+  writeFileSync(path.join(folder, "file"), "");
+  for (const file of [folder, path.join(folder, "file", "run")]) {
+    const lines: string[] = [];
+    expect(await main(["--seed", "1", flag, file], (line) => void lines.push(line))).toBe(64);
+    expect(lines).toEqual([expect.stringContaining(`error: ${flag}: cannot write ${file}`)]);
+  }
+});
+
+test("the picture and the page of a mutant show the shrunk run, with its bug and rule", async () => {
+  const folder = makeFolder();
+  const [picture, page] = [path.join(folder, "run.svg"), path.join(folder, "run.html")];
+  const lines: string[] = [];
+  const args = ["--mutant", "ack-before-fsync", "--shrink", "1", "--draw", picture, "--page", page];
+  expect(await main(args, (line) => void lines.push(line))).toBe(1);
+  const printed = lines.join("\n").replace(/\s+/g, " ");
+  const svg = readFileSync(picture, "utf8");
+  expect(svg).toMatch(/<title>FAIL .* \(shrunk\) with the bug ack-before-fsync: /);
+  expect(svg).toMatch(/>Rule: \w+/);
+  const [, data = ""] = / id="timeline">(.*?)<\/script>/.exec(readFileSync(page, "utf8")) ?? [];
+  const { ending, names } = JSON.parse(data);
+  expect(printed).toContain(`The smaller plan has ${names.length} node`);
+  expect(printed).toContain(ending.facts[0]);
+  expect(svg).toContain(ending.facts[0]);
+}, 180_000);
+
+test("the legend has every colour of a picture, each with one meaning", () => {
+  const svg = draw();
+  const patches = /<rect x="0" y="3" [^>]*fill="(#\w+)"\/><text[^>]*>/g;
+  const explained = [...svg.matchAll(patches)].map(([, colour]) => colour);
+  expect(new Set(explained).size).toBe(explained.length);
+  const bars = [...svg.matchAll(/<\/title><rect [^>]*height="(?!9")[^>]*fill="(?!#fff)(#\w+)"/g)];
+  expect(explained).toEqual(expect.arrayContaining(bars.map(([, colour]) => colour)));
+  for (const words of ["down", "committed", "cut off one way", "failed or unknown appends"])
+    expect(svg).toContain(`>${words}</text>`);
+});
+
+test("a picture labels the nodes of a second cluster", () => {
+  const sketch = new DrawingRecorder();
+  const report = runPlan(planOf({ ...PLAN, mishaps: [], second: { nodes: 1 } }), sketch.observers);
+  const labels = drawingOf(sketch, report, "a plan").match(/(?<="10">cluster )\d/g);
+  expect(labels).toHaveLength(3);
+  expect(new Set(labels).size).toBe(2);
+  expect(draw()).not.toContain(">cluster");
 });
 
 test("a leader that is starved of CPU is still drawn as the leader", () => {
