@@ -15,13 +15,14 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { drawingOf } from "../observe/drawing.ts";
 import { DrawingRecorder } from "../observe/drawing-recorder.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
-import { hasPrograms } from "../plan/programs.ts";
+
 import type { VerdictName } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
-import { endingOf } from "../tools/page/engine.ts";
+import { describeOmitted } from "../tools/page/engine.ts";
+import { describeEnding } from "../tools/page/story/ending.ts";
 import type { Timeline } from "../tools/page/timeline.ts";
 import { TimelineRecorder } from "../tools/page/timeline-recorder.ts";
-import { UsageError } from "./command-line.ts";
+import { SIM_COMMAND, UsageError } from "./command-line.ts";
 import type { NamedRun } from "./failure.ts";
 
 const PAGE = fileURLToPath(new URL("../tools/page/page.html", import.meta.url));
@@ -77,10 +78,11 @@ export async function writeViews(
     writeFileSync(draw, drawingOf(sketch, { ...report, verdict: verdict ?? report.verdict }, name));
   }
   if (pageFile === undefined) return;
-  if (mutant !== undefined || hasPrograms(plan) || plan.oldData !== undefined) {
+  if (mutant !== undefined || describeOmitted(plan) !== "") {
     const recorder = new TimelineRecorder();
-    const report = await runPlanAsync(plan, [recorder]);
-    writeTimeline(pageFile, recorder.timeline(endingOf(report, `${name}, recorded in Node.js`)));
+    const report = await runPlanAsync(plan, recorder.observers);
+    const saved = { text: encodeBriefly(plan), digest: report.digest, bug: mutant };
+    writeTimeline(pageFile, { ...recorder.timeline(describeEnding(report)), saved });
     return;
   }
   const address = new URLSearchParams(
@@ -96,9 +98,10 @@ export function writeTimeline(page: PageFile, timeline: Timeline): void {
 }
 
 function write({ file, html }: PageFile, after: string, text: string): void {
+  const command = `<html data-command="${encodeURIComponent(SIM_COMMAND)}"`;
   writeFileSync(
     file,
-    html.replace(after, () => after + text),
+    html.replace("<html", command).replace(after, () => after + text),
   );
   process.stderr.write(`page     open ${pathToFileURL(path.resolve(file))} in a browser\n`);
 }

@@ -11,7 +11,7 @@ const WIDTH = 100;
 const INDENT = 10;
 
 /** Null: it is no fault, or it only waits for its moment and is counted by what it causes. */
-const FAULT_WORDS: Readonly<Record<PlannedFault["kind"], string | null>> = {
+export const FAULT_WORDS: Readonly<Record<PlannedFault["kind"], string | null>> = {
   "address-reused": "an address taken over by another node",
   "at-offload-step": null,
   "bit-rot": null,

@@ -11,17 +11,22 @@ const SEEDS_MAX = 100;
 const SHRINK_RUNS = 40;
 
 /** Throws if no seed fails. */
-export function findBrokenPlan(): Plan {
+export function findBrokenPlan(progress: (what: string) => void = () => undefined): Plan {
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
+    progress(`Looking for a run that it breaks: try ${seed}`);
     const plan = drawUnmixedPlan(`${seed}`, { kinds: ["partition", "crash"] });
     const property = runPlan(plan).violation?.property;
     if (property === undefined) continue;
+    let runs = 0;
     const stillFails = (smaller: Plan) => {
+      progress(`Making the run small: try ${++runs} of at most ${SHRINK_RUNS}`);
       const { violation } = runPlan(smaller);
       return violation?.property === property ? violation.at / 1000 : null;
     };
     const small = shrink(plan, stillFails, { runsMax: SHRINK_RUNS, isOver: () => false }).plan;
-    const why = [`Seed ${seed} shows the bug. This is its plan after shrinking.`];
+    const why = [
+      "A random run with partitions and crashes has shown the bug. This is its plan after shrinking.",
+    ];
     return { ...small, why };
   }
   throw new Error(`None of ${SEEDS_MAX} runs with partitions and crashes shows this bug.`);

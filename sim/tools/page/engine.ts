@@ -1,26 +1,25 @@
 // Runs plans for the page, in a worker of its own: the simulator and the production code as they
 // are. scripts/page.mjs bundles this file once as it is, and once for each bug of the page.
 
-import { ruleOf } from "../../checks/violation.ts";
-import { nodesNamed } from "../../explain/last-events.ts";
-import { isFrame } from "../../observe/format.ts";
-import type { Violation } from "../../observe/observer.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
+import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
+import { plural } from "../../observe/format.ts";
 import { decodePlan, type Plan } from "../../plan/plan.ts";
 import { encodeBriefly } from "../../plan/plan-draft.ts";
-import type { Profile } from "../../plan/profiles.ts";
+import { DEFAULT_PROFILE, type Profile } from "../../plan/profiles.ts";
 import { drawSeed } from "../../plan/swarm.ts";
-import { type RunReport, runPlan } from "../../run.ts";
-import { nameOf } from "../../world/server.ts";
+import { prepareRun, type RunReport } from "../../run.ts";
+import type { UserAction } from "./actions.ts";
 import { findBrokenPlan } from "./bug-search.ts";
 import { type RecordingFile, timelineOfRecordings } from "./recorded-run.ts";
-import type { Ending, Timeline } from "./timeline.ts";
+import { tellActions } from "./story/action-story.ts";
+import { describeEnding } from "./story/ending.ts";
+import type { SavedPlan, Timeline } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";
-import { playground, type UserAction, withActions } from "./user-actions.ts";
+import { playground, withActions } from "./user-plan.ts";
 
-const WITHOUT_PROGRAMS =
-  "a browser cannot run the client library, so the programs of this plan were left out. " +
-  "`npx cairn sim --page` records the whole run";
-const WITHOUT_OLD_DATA = "a browser cannot load old data, so the nodes of this plan began empty";
+/** Progress is reported after each such span of a run. */
+const SLICE_MICROS = 500_000;
 
 /** Which cluster to run. */
 export type RunSource =
@@ -30,95 +29,142 @@ export type RunSource =
   /** Real nodes that were recorded. They can be watched only. */
   | { readonly kind: "recordings"; readonly files: readonly RecordingFile[] };
 
-type SimulatedSource = Exclude<RunSource, { kind: "recordings" }>;
-
-export interface RunRequest {
-  readonly id: number;
+export interface RunOrder {
   readonly source: RunSource;
   readonly actions: readonly UserAction[];
-  /** The time up to which a playground runs. */
+  /** Where a playground stops, unless its user has ended it. */
   readonly openUntilMs: number;
 }
 
-/** Asks for the text of a small plan that fails. */
-export interface SearchRequest {
-  readonly id: number;
-}
+/** What the page can ask of its worker. All methods throw an Error with a reason for people. */
+export class Engine {
+  readonly #progress: (what: string) => void;
+  /** The last run. A playground goes on from where it is, so long as nobody acts. */
+  #last: { readonly key: string; readonly run: PageRun } | null = null;
 
-export type RunResult =
-  | { readonly id: number; readonly timeline: Timeline }
-  | { readonly id: number; readonly plan: string }
-  | { readonly id: number; readonly error: string };
+  constructor(progress: (what: string) => void = () => undefined) {
+    this.#progress = progress;
+  }
 
-/** Runs the plan of an order. Never throws: a plan that cannot run becomes an error. */
-export function makeTimeline({ id, source, actions, openUntilMs }: RunRequest): RunResult {
-  try {
-    if (source.kind === "recordings") return { id, timeline: timelineOfRecordings(source.files) };
-    const recorder = new TimelineRecorder();
-    // The client library needs Node.js.
-    const { programs = [], oldData, ...plan } = planFor(source, actions, openUntilMs);
-    const report = runPlan(plan, [recorder]);
-    const whole = oldData === undefined ? "the same in Node.js" : WITHOUT_OLD_DATA;
-    const note = programs.length > 0 ? WITHOUT_PROGRAMS : whole;
-    return { id, timeline: recorder.timeline(endingOf(report, note)) };
-  } catch (error) {
-    return { id, error: (error as Error).message };
+  run(order: RunOrder): Timeline {
+    const { source, actions } = order;
+    if (source.kind === "recordings") return timelineOfRecordings(source.files);
+    const key = JSON.stringify([source, actions]);
+    if (this.#last?.key !== key) this.#last = { key, run: new PageRun(makePlan(order)) };
+    const { run } = this.#last;
+    const report = run.advance(isOpen(order) ? order.openUntilMs * 1000 : Infinity, this.#progress);
+    const timeline = run.recorder.timeline(report && describeEnding(report));
+    return {
+      ...timeline,
+      explanations: tellActions(timeline, actions),
+      faultsEndAt: run.plan.healAtMs * 1000,
+      ...(run.omitted !== "" && { omitted: run.omitted }),
+    };
+  }
+
+  /** The plan of what `run` shows. The faults of an open playground end at `openUntilMs`. */
+  save(order: RunOrder): SavedPlan {
+    const end = { kind: "end", atMs: order.openUntilMs } as const;
+    const actions = isOpen(order) ? [...order.actions, end] : order.actions;
+    const run = new PageRun(makePlan({ ...order, actions }));
+    const { digest } = run.advance(Infinity, this.#progress) as RunReport;
+    return { text: encodeBriefly(run.plan), digest };
+  }
+
+  /** The text of a small plan that fails with the engine's bug. */
+  search(): string {
+    return encodeBriefly(findBrokenPlan(this.#progress));
+  }
+
+  /** The first seed that a browser can run whole, and that has something to show. */
+  findSeed(): string {
+    for (let seed = 1; ; seed++) {
+      const plan = drawSeed(String(seed), DEFAULT_PROFILE);
+      const has = (kind: string) => plan.mishaps.some((fault) => fault.kind === kind);
+      if (describeOmitted(plan) === "" && plan.nodes >= 3 && has("crash") && has("partition"))
+        return String(seed);
+    }
   }
 }
 
-export function endingOf(
-  { violation, counts, events, digest, nodes }: RunReport,
-  note: string,
-): Ending {
-  const { acked, lost } = counts;
-  return {
-    isGood: violation === null,
-    headline:
-      violation === null
-        ? `All promises were kept: ${acked} appends were acknowledged, and ${lost} lost.`
-        : `A promise is broken: ${promiseOf(violation)}`,
-    facts: violation?.facts.filter((fact) => !isFrame(fact)) ?? [],
-    ...(violation !== null && {
-      nodes: nodesNamed(
-        violation,
-        Array.from({ length: nodes }, (_, place) => nameOf(place)),
-      ),
-    }),
-    note: `${events} events, digest ${digest}: ${note}`,
-  };
-}
+/** A run that can be continued. It lacks the parts of its plan that need Node.js. */
+class PageRun {
+  readonly plan: Plan;
+  readonly omitted: string;
+  readonly recorder = new TimelineRecorder();
+  readonly #prepared: ReturnType<typeof prepareRun>;
 
-function promiseOf({ property }: Violation): string {
-  return ruleOf(property) ?? property;
-}
+  constructor(whole: Plan) {
+    const { programs: _programs, oldData: _oldData, ...plan } = whole;
+    this.plan = plan;
+    this.omitted = describeOmitted(whole);
+    const { observers } = this.recorder;
+    this.#prepared = withDeterminismGuard(() => prepareRun(plan, observers, null, null));
+  }
 
-function search({ id }: SearchRequest): RunResult {
-  try {
-    return { id, plan: encodeBriefly(findBrokenPlan()) };
-  } catch (error) {
-    return { id, error: (error as Error).message };
+  /** Runs up to this time. Null if the run goes on. */
+  advance(until: number, progress: (what: string) => void): RunReport | null {
+    const { world, reportOf } = this.#prepared;
+    for (;;) {
+      const next = Math.min(until, world.next + SLICE_MICROS);
+      const verdict = withDeterminismGuard(() => world.runUntil(next as Instant));
+      if (verdict !== null) return reportOf(verdict);
+      if (next === until) return null;
+      const goal = until === Infinity ? "" : ` of ${(until / 1e6).toFixed(1)}`;
+      progress(`The cluster runs: ${(next / 1e6).toFixed(1)}${goal} s`);
+    }
   }
 }
 
-function planFor(
-  source: SimulatedSource,
-  actions: readonly UserAction[],
-  openUntilMs: number,
-): Plan {
-  if (source.kind === "playground")
-    return withActions(playground(source.seed, source.nodes, actions), actions, openUntilMs);
-  const plan =
-    source.kind === "plan" ? decodePlan(source.text) : drawSeed(source.seed, source.profile);
-  return withActions(plan, actions);
+function isOpen({ source, actions }: RunOrder): boolean {
+  return source.kind === "playground" && !actions.some(({ kind }) => kind === "end");
 }
+
+/** What a browser cannot run of this plan; empty if it can run all. */
+export function describeOmitted({ programs = [], oldData }: Plan): string {
+  return [
+    ...(programs.length > 0 ? [`its ${plural(programs.length, "client program")}`] : []),
+    ...(oldData === undefined ? [] : ["its data of an older release"]),
+  ].join(" and ");
+}
+
+function makePlan({ source, actions }: RunOrder): Plan {
+  switch (source.kind) {
+    case "playground":
+      return withActions(playground(source.seed, source.nodes, actions), actions);
+    case "seed":
+      return withActions(drawSeed(source.seed, source.profile), actions);
+    case "plan":
+      return withActions(decodePlan(source.text), actions);
+    case "recordings":
+      throw new Error("Recordings of real nodes have no plan.");
+  }
+}
+
+export type EngineMethod = keyof Engine;
+
+export interface EngineCall {
+  readonly method: EngineMethod;
+  readonly order?: RunOrder | undefined;
+}
+
+/** Each call gets any number of `progress` messages, and then a result or an error. */
+export type EngineMessage =
+  { readonly progress: string } | { readonly result: unknown } | { readonly error: string };
 
 interface WorkerScope {
-  onmessage: ((event: { readonly data: RunRequest | SearchRequest }) => void) | null;
-  postMessage(result: RunResult): void;
+  onmessage: ((event: { readonly data: EngineCall }) => void) | null;
+  postMessage(message: EngineMessage): void;
 }
 
 /** Called by the worker's script. */
 export function serve(scope: WorkerScope): void {
-  scope.onmessage = ({ data }) =>
-    scope.postMessage("source" in data ? makeTimeline(data) : search(data));
+  const engine = new Engine((progress) => scope.postMessage({ progress }));
+  scope.onmessage = ({ data: { method, order } }) => {
+    try {
+      scope.postMessage({ result: engine[method](order as RunOrder) });
+    } catch (error) {
+      scope.postMessage({ error: (error as Error).message });
+    }
+  };
 }

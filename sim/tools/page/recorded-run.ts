@@ -17,8 +17,9 @@ import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { plural } from "../../observe/format.ts";
+import type { ShownNode } from "./story/teller.ts";
 import type { Ending, Request, Timeline } from "./timeline.ts";
-import { type ShownNode, TimelineRecorder } from "./timeline-recorder.ts";
+import { TimelineRecorder } from "./timeline-recorder.ts";
 
 export interface RecordingFile {
   readonly name: string;
@@ -143,7 +144,7 @@ class Player {
     if (event.kind === "link-frame") {
       const decoded = decodeMessage(event.frame, BODY_BYTES_MAX);
       if (decoded.kind !== "raft") return;
-      const message = this.#underWay.get(keyOf(event.frame))?.shift() ?? null;
+      const message = this.#underWay.get(keyOf(event.frame))?.shift() ?? decoded.message;
       this.recorder.frameTaken(shown, decoded.route.from, message);
     } else if (event.kind === "request" && event.request.kind === "append") {
       const from = `a client of ${shown.name}: append`;

@@ -2,7 +2,8 @@
 
 import type { Explanation, Timeline, Transmission } from "./timeline.ts";
 
-const ROWS_MAX = 12;
+const ROWS_MAX = 14;
+const CAUSES_MAX = 3;
 
 export type SequenceRow = { readonly at: number; times: number } & (
   | { readonly message: Transmission }
@@ -11,7 +12,7 @@ export type SequenceRow = { readonly at: number; times: number } & (
 
 /**
  * The last rows up to `at` that concern one of `places`, in their order. A message that was repeated,
- * such as a heartbeat, has one row.
+ * such as a heartbeat, has one row. The last wrong acts of any node have rows, however old they are.
  */
 export function sequenceOf(
   timeline: Timeline,
@@ -24,7 +25,7 @@ export function sequenceOf(
     )
     .map((message) => ({ at: message.sentAt, times: 1, message }));
   const events = timeline.explanations.flatMap(({ node, ...event }) => {
-    const isShown = node !== null && places.includes(node) && event.at <= at;
+    const isShown = event.at <= at && node !== null && (places.includes(node) || event.isCause);
     return isShown ? { at: event.at, times: 1, event: { ...event, node } } : [];
   });
   const rows = new Map<string, SequenceRow>();
@@ -36,7 +37,9 @@ export function sequenceOf(
     else if (rows.size === ROWS_MAX) break;
     else rows.set(shape, row);
   }
-  return [...rows.values()].reverse();
+  const causes = events.filter(({ event }) => event.isCause).slice(-CAUSES_MAX);
+  const older = causes.filter((row) => !rows.has(shapeOf(row, at)));
+  return [...older, ...[...rows.values()].reverse()];
 }
 
 export function hasArrived({ arrivedAt }: Transmission, at: number): boolean {
@@ -46,5 +49,5 @@ export function hasArrived({ arrivedAt }: Transmission, at: number): boolean {
 function shapeOf(row: SequenceRow, at: number): string {
   if ("event" in row) return row.event.sentence;
   const { from, to, what } = row.message;
-  return `${from} ${to} ${what.replace(/round \d+/, "")} ${hasArrived(row.message, at)}`;
+  return `${from} ${to} ${what} ${hasArrived(row.message, at)}`;
 }

@@ -4,28 +4,35 @@ import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { NEVER } from "../../../src/core/base/ids.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
-import { describeMessage } from "../../../src/core/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Call } from "../../clients/history.ts";
-import { plural } from "../../observe/format.ts";
+import { listOf, plural } from "../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../observe/observer.ts";
 import { Starvation } from "../../observe/starvation.ts";
+import type { PlannedOutsider } from "../../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
-import type {
-  Condition,
-  Ending,
-  Explanation,
-  LinkCut,
-  NodeState,
-  Request,
-  Runs,
-  Timeline,
-  Transmission,
+import { FaultStory } from "./story/fault-story.ts";
+import { classifyMessage, explainMessage } from "./story/message-words.ts";
+import { OutputStory } from "./story/output-story.ts";
+import { RaftStory } from "./story/raft-story.ts";
+import { describeRecovery } from "./story/recovery-words.ts";
+import type { ShownNode, Teller } from "./story/teller.ts";
+import {
+  type Condition,
+  type Ending,
+  type Explanation,
+  FAILED_FOR_GOOD,
+  type LinkCut,
+  listTroubles,
+  type NodeState,
+  type Request,
+  type Timeline,
+  type Transmission,
+  type Trouble,
 } from "./timeline.ts";
-import { OWN_CLIENT } from "./user-actions.ts";
+import { OWN_CLIENT } from "./user-plan.ts";
 
-/** What the page needs of a node, and of the run. Recordings of real nodes have no more. */
-export type ShownNode = Pick<Computer, "name" | "place" | "life" | "isPaused">;
+/** What the page needs of a run. Recordings of real nodes have no more. */
 export interface ShownRun {
   readonly now: Instant;
   readonly nodes: readonly ShownNode[];
@@ -48,40 +55,59 @@ const FREEZES = "freezes: its process does not run, and does not know it.";
 const STARVES = "is starved of CPU: its process runs only now and then.";
 const GOES_ON = "goes on. Timeouts and messages of the meantime reach it at once.";
 
-/** More founding logs than a run can have terms. */
-const TERMS_MAX = 1_000_000;
+const OUTSIDERS: Readonly<Record<PlannedOutsider["how"], string>> = {
+  power: "it loses its power",
+  pause: "its process freezes",
+  cut: "all its links are cut",
+  deaf: "no message reaches it",
+  silent: "none of its messages gets through",
+  "disk-hang": "its disk hangs, and completes nothing any more",
+  "small-frames": "its links pass heartbeats and votes, but no entries",
+};
 
-export class TimelineRecorder implements Observer {
+/** A client that is sent on to the leader needs less time. */
+const STALLED_MICROS = 300_000;
+
+export class TimelineRecorder implements Observer, Teller {
   readonly #states: NodeState[][] = [];
-  readonly #logs = new Map<number, Runs>();
   readonly #transmissions: Transmission[] = [];
   readonly #underWay = new Map<RaftMessage, Transmission[]>();
   readonly #explanations: Explanation[] = [];
   readonly #requests: Request[] = [];
   readonly #linkCuts: LinkCut[] = [];
-  readonly #raft = new Map<number, RaftStatus>();
+  readonly #troubles: Trouble[] = [];
+  readonly #outsiders = new Map<NodeId, PlannedOutsider["how"]>();
+  readonly #raft = new RaftStory(this);
+  readonly #faults = new FaultStory(this);
   /** Of the election timers, by place, on the clock of each node. */
   readonly #deadlines: number[] = [];
   readonly #starvation = new Starvation();
   #run: ShownRun | null = null;
   #recordedCalls = 0;
 
+  /** Add all of these to the observers of a simulated run. */
+  readonly observers: readonly Observer[] = [this, this.#faults, new OutputStory(this, this.#raft)];
+
   attach(run: ShownRun): void {
     this.#run = run;
     for (const _ of run.nodes) this.#states.push([{ at: 0, ...NOTHING_YET }]);
   }
 
-  /** The timeline of the run that has ended. */
-  timeline(ending: Ending): Timeline {
+  /** The timeline so far. `ending` is null if the run goes on. */
+  timeline(ending: Ending | null): Timeline {
     this.#recordCalls();
+    const explanations = [...this.#faults.ends, ...this.#explanations].sort((a, b) => a.at - b.at);
+    if (ending !== null)
+      explanations.push({ at: this.#now, node: null, sentence: ending.headline, weight: 3 });
     return {
       names: (this.#run?.nodes ?? []).map(({ name }) => name),
       states: this.#states,
-      logs: this.#logs,
+      logs: this.#raft.logs.byKey,
       transmissions: this.#transmissions,
-      explanations: this.#explanations,
+      explanations,
       requests: this.#requests,
       linkCuts: this.#linkCuts,
+      troubles: this.#troubles,
       endsAt: this.#now,
       ending,
     };
@@ -91,11 +117,11 @@ export class TimelineRecorder implements Observer {
 
   nodeStarted(node: ShownNode): void {
     this.#state(node, { condition: "starting", leader: null, isStarved: false });
-    this.#say(node, 1, "starts, and reads what its disk has.");
+    this.say(node, 1, "starts, and reads what its disk has.");
   }
 
   nodeCrashed(node: ShownNode, kind: CrashKind, loss: CrashLoss): void {
-    this.#raft.delete(node.place);
+    this.#raft.nodes.delete(node.place);
     this.#state(node, { condition: "down", leader: null });
     const lost =
       loss.lostBytes > 0 ? ` ${plural(loss.lostBytes, "byte")} were not synced yet.` : "";
@@ -103,27 +129,27 @@ export class TimelineRecorder implements Observer {
       kind === "power"
         ? `loses its power. Only what its disk has synced will be there again.${lost}`
         : "crashes. Its disk still completes what was submitted.";
-    this.#say(node, 2, what);
+    this.say(node, 2, what);
   }
 
   nodeStopped(node: ShownNode, how: Stopped): void {
-    this.#raft.delete(node.place);
+    this.#raft.nodes.delete(node.place);
     this.#state(node, { condition: "down", leader: null });
-    this.#say(node, 2, how.kind === "clean" ? "stops." : `stops by itself: ${how.why}.`);
+    this.say(node, 2, how.kind === "clean" ? "stops." : `stops by itself: ${how.why}.`);
   }
 
   /** The state of the node after its recording is unknown. */
   recordingEnded(node: ShownNode): void {
-    this.#raft.delete(node.place);
+    this.#raft.nodes.delete(node.place);
     this.#state(node, { condition: "down", leader: null });
-    this.#say(node, 2, "is no longer recorded: its process ended, or the file was copied earlier.");
+    this.say(node, 2, "is no longer recorded: its process ended, or the file was copied earlier.");
   }
 
   nodePaused(node: ShownNode): void {
     if (this.#starvation.continues(node.name, this.#now)) this.#starves(node);
     else {
       this.#state(node, { condition: "paused" });
-      this.#say(node, 2, FREEZES);
+      this.say(node, 2, FREEZES);
     }
   }
 
@@ -141,46 +167,33 @@ export class TimelineRecorder implements Observer {
   }
 
   nodeResumed(node: ShownNode): void {
-    const raft = this.#raft.get(node.place);
+    const raft = this.#raft.nodes.get(node.place)?.raft;
     this.#state(node, {
       condition: raft === undefined ? "starting" : conditionOf(raft),
       isStarved: false,
     });
     this.#starvation.resumed(node.name, this.#now);
-    this.#say(node, 1, GOES_ON);
+    this.say(node, 1, GOES_ON);
   }
 
   diskLost(node: ShownNode): void {
     this.#state(node, { condition: "lost" });
-    this.#say(node, 2, "stays down: its disk is damaged.");
+    this.say(node, 2, "stays down: its disk is damaged.");
   }
 
   diskReplaced(node: ShownNode, ageMs: number | null): void {
     const disk = ageMs === null ? "an empty disk" : `its disk as it was ${ageMs} ms ago`;
     this.#state(node, { last: 0, durable: 0, commit: 0, log: 0 });
-    this.#say(node, 2, `gets ${disk}.`);
+    this.say(node, 2, `gets ${disk}.`);
   }
 
-  bitsRotted(node: ShownNode, bits: number): void {
-    this.#say(
-      node,
-      2,
-      `has a disk on which ${plural(bits, "bit")} flipped. Checksums will show it.`,
-    );
-  }
-
-  writeLost(node: ShownNode): void {
-    this.#say(node, 2, "has a disk that confirms a write and does not do it.");
-  }
-
-  diskHung(node: ShownNode): void {
-    this.#say(node, 2, "has a disk that completes nothing any more.");
+  nodeLeftOutside(node: ShownNode, how: PlannedOutsider["how"]): void {
+    this.#outsiders.set(node.name, how);
+    this.mark(node.place, FAILED_FOR_GOOD);
+    this.say(node, 2, `fails for good: ${OUTSIDERS[how]}.`);
   }
 
   raftChanged(node: ShownNode, raft: RaftStatus): void {
-    const before = this.#raft.get(node.place) ?? null;
-    this.#raft.set(node.place, raft);
-    const log = this.#logOf(node, raft, before);
     const { term, lastIndex: last, durableIndex: durable, commitIndex: commit, isVoter } = raft;
     const leader = this.#placeOf(raft.leader === null ? null : nameOf(raft.leader));
     const condition = node.isPaused ? "paused" : conditionOf(raft);
@@ -190,13 +203,9 @@ export class TimelineRecorder implements Observer {
       cluster > 1 &&
       cluster !== this.#states[node.place]?.at(-1)?.cluster
     )
-      this.#say(
-        node,
-        2,
-        `is in a separate cluster, number ${cluster}, with its own log and terms.`,
-      );
+      this.say(node, 2, `is in a separate cluster, number ${cluster}, with its own log and terms.`);
+    const log = this.#raft.changed(node, cluster ?? 1, raft);
     this.#state(node, { condition, term, leader, last, durable, commit, log, isVoter, cluster });
-    for (const sentence of describeTurn(before, raft)) this.#say(node, sentence[0], sentence[1]);
   }
 
   afterTurn(node: Computer): void {
@@ -205,25 +214,6 @@ export class TimelineRecorder implements Observer {
     this.#deadlines[node.place] = deadline;
     const until = this.#now + deadline - node.host.status().at;
     this.#state(node, { timer: deadline === NEVER ? null : [this.#now, until] });
-  }
-
-  /** By log matching, a node whose last entry has this term has a beginning of its leader's log. */
-  #logOf(node: ShownNode, raft: RaftStatus, before: RaftStatus | null): number {
-    const founding = this.#run?.foundings?.of(node as Computer)?.number ?? 1;
-    const keyOf = (term: number) => founding * TERMS_MAX + term;
-    // The entries of a founding have a term that nobody led.
-    if (raft.lastIndex > 0 && raft.role !== "leader" && !this.#logs.has(keyOf(raft.lastTerm)))
-      this.#logs.set(keyOf(raft.lastTerm), [[1, raft.lastTerm]]);
-    const isElected =
-      raft.role === "leader" && (before?.role !== "leader" || before.term < raft.term);
-    if (isElected && !this.#logs.has(keyOf(raft.term))) {
-      // Its first own entry may be in the log already.
-      const { lastTerm, lastIndex } = before?.term === raft.term ? before : raft;
-      const earlier = lastTerm === raft.term ? [] : (this.#logs.get(keyOf(lastTerm)) ?? []);
-      const kept = earlier.filter(([first]) => first <= lastIndex);
-      this.#logs.set(keyOf(raft.term), [...kept, [lastIndex + 1, raft.term]]);
-    }
-    return keyOf(raft.lastTerm);
   }
 
   // ---- the network ----
@@ -236,7 +226,12 @@ export class TimelineRecorder implements Observer {
     message: RaftMessage | null,
   ): void {
     if (message === null) return;
-    const transmission = this.transmitted(from, to, kindOf(message), describeMessage(message));
+    const transmission = this.transmitted(
+      from,
+      to,
+      classifyMessage(message),
+      explainMessage(message),
+    );
     if (transmission !== null) this.#underWay.set(message, [transmission]);
   }
 
@@ -254,7 +249,10 @@ export class TimelineRecorder implements Observer {
     return transmission;
   }
 
-  frameTaken(_node: ShownNode, _from: NodeId, message: RaftMessage | null): void {
+  frameTaken(node: ShownNode, from: NodeId, message: RaftMessage | null): void {
+    // Raft knows the sender by its name as a member, which two clusters may share.
+    const sender = this.#run?.nodes.find(({ name }) => name === from);
+    if (message !== null) this.#raft.received(node, sender?.member ?? from, message);
     const transmission = message === null ? undefined : this.#underWay.get(message)?.[0];
     if (transmission === undefined || message === null) return;
     transmission.arrivedAt ??= this.#now;
@@ -265,10 +263,11 @@ export class TimelineRecorder implements Observer {
     const there = this.#pairs(from, to);
     const back = isBothWays ? this.#pairs(to, from) : [];
     this.#linkCuts.push({ pairs: [...there, ...back], from: this.#now, until: null });
-    const how = isBothWays ? "can no longer reach each other" : "no longer get through";
-    const [ones, others] = [from.join(", "), to.join(", ")];
-    const who = isBothWays ? `${ones} and ${others}` : `Messages from ${ones} to ${others}`;
-    this.#say(null, 2, `${who} ${how}.`);
+    const [ones, others] = [listOf(from), listOf(to)];
+    const sentence = isBothWays
+      ? `${ones} ${from.length > 1 ? "are" : "is"} cut off from ${others}.`
+      : `Messages from ${ones} to ${others} no longer get through.`;
+    this.say(null, 2, sentence);
   }
 
   pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
@@ -283,7 +282,7 @@ export class TimelineRecorder implements Observer {
     );
     const both = [...this.#pairs(from, to), ...this.#pairs(to, from)];
     if (both.some((pair) => open.includes(String(pair)))) return;
-    this.#say(null, 1, `${from.join(", ")} and ${to.join(", ")} can reach each other again.`);
+    this.say(null, 1, `${listOf(from)} can reach ${listOf(to)} again.`);
   }
 
   #pairs(from: readonly NodeId[], to: readonly NodeId[]): (readonly [number, number])[] {
@@ -303,11 +302,27 @@ export class TimelineRecorder implements Observer {
 
   healed(): void {
     for (const linkCut of this.#linkCuts) linkCut.until ??= this.#now;
-    this.#say(null, 3, "All faults end here. From now on the cluster has to recover by itself.");
+    const all = (this.#run?.nodes ?? []).map(({ name }) => name);
+    for (const [name, how] of this.#outsiders) {
+      const inward = how === "cut" || how === "deaf" ? this.#pairs(all, [name]) : [];
+      const outward = how === "cut" || how === "silent" ? this.#pairs([name], all) : [];
+      this.#linkCuts.push({ pairs: [...inward, ...outward], from: this.#now, until: null });
+    }
+    const failed = listOf([...this.#outsiders.keys()]);
+    const sentence =
+      failed === ""
+        ? "All faults end here. From now on the cluster has to recover by itself."
+        : `All other faults end here. The cluster has to recover without ${failed}.`;
+    this.say(null, 3, sentence);
   }
 
   recovered(): void {
-    this.#say(null, 3, "The cluster has recovered: one leader, and all logs are equal.");
+    const nodes = (this.#run?.nodes ?? []).map(({ name, place }) => ({
+      name,
+      state: this.#states[place]?.at(-1) as NodeState,
+      labels: listTroubles(this.#troubles, place, this.#now),
+    }));
+    this.say(null, 3, describeRecovery(nodes));
   }
 
   /** Calls begin without a notice, so new ones are found when any call returns. */
@@ -339,15 +354,26 @@ export class TimelineRecorder implements Observer {
     return request;
   }
 
-  #endRequest({ end, outcome, facts, client }: Call, request: Request | null): void {
+  #endRequest(
+    { start, end, outcome, facts, client, attempts }: Call,
+    request: Request | null,
+  ): void {
     if (request === null) return;
-    request.endedAt = end;
-    request.outcome = outcome;
+    Object.assign(request, { endedAt: end, outcome, attempts });
+    const who = client === OWN_CLIENT ? "Your client" : `Client ${client}`;
     if (facts?.kind === "appended") {
       request.offset = facts.offset;
-      this.#say(null, 0, `Client ${client} has its record at offset ${facts.offset}.`);
+      const stored = `has its record at offset ${facts.offset}`;
+      const waited = `${((end - start) / 1e6).toFixed(1)} s`;
+      if (attempts > 1 && end - start > STALLED_MICROS)
+        this.say(
+          null,
+          1,
+          `${who} has retried for ${waited}, with ${attempts} attempts, and now ${stored}.`,
+        );
+      else this.say(null, client === OWN_CLIENT ? 1 : 0, `${who} ${stored}.`);
     } else if (outcome === "unknown")
-      this.#say(null, 1, `Client ${client} got no answer: its record may be in the log or not.`);
+      this.say(null, 1, `${who} got no answer: its record may be in the log or not.`);
   }
 
   // ---- helpers ----
@@ -369,7 +395,7 @@ export class TimelineRecorder implements Observer {
     what: string,
   ): void {
     this.#state(node, change);
-    this.#say(node, weight, what);
+    this.say(node, weight, what);
   }
 
   #state({ place }: ShownNode, change: Partial<NodeState>): void {
@@ -381,67 +407,28 @@ export class TimelineRecorder implements Observer {
     else states.push(state);
   }
 
-  #say(node: ShownNode | null, weight: Explanation["weight"], what: string): void {
+  say(node: ShownNode | null, weight: Explanation["weight"], what: string): void {
     const sentence = node === null ? what : `${node.name} ${what}`;
     this.#explanations.push({ at: this.#now, node: node?.place ?? null, sentence, weight });
+  }
+
+  accuse({ name, place }: ShownNode, what: string): void {
+    const sentence = `${name} ${what}`;
+    this.#explanations.push({ at: this.#now, node: place, sentence, weight: 2, isCause: true });
+  }
+
+  mark(node: number | null, label: string): Trouble {
+    const trouble = { node, label, from: this.#now, until: null };
+    this.#troubles.push(trouble);
+    return trouble;
+  }
+
+  unmark(trouble: Trouble | undefined): void {
+    if (trouble !== undefined) trouble.until ??= this.#now;
   }
 }
 
 function conditionOf({ self, role, isVoter, membership }: RaftStatus): Condition {
   if (role !== "follower" || isVoter) return role;
   return membership.learners.includes(self) ? "learner" : "outside";
-}
-
-function kindOf(message: RaftMessage): Transmission["kind"] {
-  switch (message.kind) {
-    case "vote-request":
-      return "vote";
-    case "append-request":
-      return message.entries.length > 0 ? "append" : "heartbeat";
-    case "vote-reply":
-    case "append-reply":
-      return "reply";
-    default:
-      return "other";
-  }
-}
-
-type Sentence = readonly [weight: Explanation["weight"], what: string];
-
-/** What one turn of a node changed, with the reason. */
-function describeTurn(before: RaftStatus | null, now: RaftStatus): Sentence[] {
-  const sentences: Sentence[] = [];
-  if (before === null) {
-    const entries = plural(now.lastIndex, "entry", "entries");
-    return [[1, now.lastIndex === 0 ? "has an empty log." : `has opened its log: ${entries}.`]];
-  }
-  if (now.lastIndex < before.lastIndex) {
-    const entries = plural(before.lastIndex - now.lastIndex, "entry", "entries");
-    sentences.push([
-      2,
-      `removes ${entries} that were never committed: its leader has others there.`,
-    ]);
-  }
-  if (now.role !== before.role || (now.role === "leader" && now.term !== before.term))
-    sentences.push(describeRole(before, now));
-  else if (now.leader !== before.leader && now.leader !== null)
-    sentences.push([1, `follows ${nameOf(now.leader)}, the leader of term ${now.term}.`]);
-  if (now.commitIndex > before.commitIndex)
-    sentences.push([0, `knows that entries up to ${now.commitIndex} are committed.`]);
-  return sentences;
-}
-
-function describeRole(before: RaftStatus, now: RaftStatus): Sentence {
-  switch (now.role) {
-    case "pre-candidate":
-      return [1, "has heard no leader for a while, and asks whether the others would vote for it."];
-    case "candidate":
-      return [1, `would get a majority, so it stands for election in term ${now.term}.`];
-    case "leader":
-      return [3, `has the votes of a majority and leads term ${now.term}.`];
-    case "follower":
-      if (before.role !== "leader") return [1, `no longer stands for election (term ${now.term}).`];
-      if (now.term > before.term) return [3, `steps down: it has heard of term ${now.term}.`];
-      return [3, "steps down: it can no longer lead a majority."];
-  }
 }

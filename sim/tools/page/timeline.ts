@@ -46,6 +46,29 @@ export interface NodeState {
 /** A log as runs of entries: [first index, term], in order of the index. */
 export type Runs = readonly (readonly [first: number, term: number])[];
 
+/** The term of an entry; 0 if it is unknown. */
+export function findTerm(runs: Runs, index: number): number {
+  return runs.findLast(([first]) => first <= index)?.[1] ?? 0;
+}
+
+/** Something that is wrong with a node for a while, such as "slow disk". */
+export interface Trouble {
+  readonly node: number | null;
+  readonly label: string;
+  readonly from: number;
+  until: number | null;
+}
+
+export const REMOVED = "removed";
+export const FAILED_FOR_GOOD = "failed for good";
+
+export function listTroubles(troubles: readonly Trouble[], place: number, at: number): string[] {
+  const lasting = troubles.filter(
+    ({ node, from, until }) => node === place && from <= at && (until === null || at < until),
+  );
+  return [...new Set(lasting.map(({ label }) => label))];
+}
+
 /** A message of Raft. `to` is where it was sent; it was lost if it never arrived. */
 export interface Transmission {
   readonly from: number;
@@ -64,6 +87,8 @@ export interface Explanation {
   readonly sentence: string;
   /** 0: usual traffic. 1: something changed. 2: a fault. 3: a new leader, or the end. */
   readonly weight: 0 | 1 | 2 | 3;
+  /** No correct node does this. */
+  readonly isCause?: true;
 }
 
 /** An append of a client. */
@@ -74,6 +99,8 @@ export interface Request {
   endedAt: number | null;
   outcome: Outcome;
   offset: number | null;
+  /** How often the client has sent it. Absent: unknown. */
+  attempts?: number;
 }
 
 /** Paths that carry nothing, from node to node by place. */
@@ -94,8 +121,24 @@ export interface Timeline {
   readonly explanations: readonly Explanation[];
   readonly requests: readonly Request[];
   readonly linkCuts: readonly LinkCut[];
+  readonly troubles: readonly Trouble[];
+  /** From this time on no fault and no request of a user can begin. Absent: none ever can. */
+  readonly faultsEndAt?: number;
   readonly endsAt: number;
-  readonly ending: Ending;
+  /** Null if the run goes on after `endsAt`. */
+  readonly ending: Ending | null;
+  /** What the plan has and this run lacks, such as "its 7 programs". */
+  readonly omitted?: string;
+  /** The plan of a run that Node.js has recorded. */
+  readonly saved?: SavedPlan;
+}
+
+/** A plan file, and the digest that the command gets with it. */
+export interface SavedPlan {
+  readonly text: string;
+  readonly digest: string;
+  /** The bug that the run has. */
+  readonly bug?: string | undefined;
 }
 
 /** The summary at the end of a run. */

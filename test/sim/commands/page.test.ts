@@ -1,30 +1,52 @@
 // The timelines of the simulator's page, and the actions of its user.
 
-import { readFileSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
+import { main } from "../../../sim/main.ts";
 import { decodePlan } from "../../../sim/plan/plan.ts";
+import { DEFAULT_PROFILE } from "../../../sim/plan/profiles.ts";
 import { runPlan } from "../../../sim/run.ts";
-import { makeTimeline, type RunRequest } from "../../../sim/tools/page/engine.ts";
+import { decodeActions, encodeActions, type UserAction } from "../../../sim/tools/page/actions.ts";
+import { decodeAddress, encodeAddress, FIRST_PAGE } from "../../../sim/tools/page/address.ts";
+import { Engine, type RunSource } from "../../../sim/tools/page/engine.ts";
 import { sequenceOf } from "../../../sim/tools/page/sequence.ts";
-import type { Timeline } from "../../../sim/tools/page/timeline.ts";
-import {
-  decodeActions,
-  encodeActions,
-  type UserAction,
-} from "../../../sim/tools/page/user-actions.ts";
+import { listTroubles, type Timeline } from "../../../sim/tools/page/timeline.ts";
 import { buildSwitched } from "../../suites/mutants/build.ts";
 import { applies, MUTANTS } from "../../suites/mutants/catalogue.ts";
 
 const PLAYGROUND = { kind: "playground", seed: "1", nodes: 3 } as const;
 
+/** `actions` may have the form of an address. */
 function timelineOf(
-  actions: readonly UserAction[],
-  source: RunRequest["source"] = PLAYGROUND,
+  actions: readonly UserAction[] | string,
+  source: RunSource = PLAYGROUND,
 ): Timeline {
-  const result = makeTimeline({ id: 1, source, actions, openUntilMs: 8000 });
-  if (!("timeline" in result)) throw new Error(JSON.stringify(result));
-  return result.timeline;
+  const list = typeof actions === "string" ? decodeActions(actions).actions : actions;
+  return new Engine().run({ source, actions: list, openUntilMs: 9000 });
+}
+
+function runSeed(seed: string): Timeline {
+  return timelineOf([], { kind: "seed", seed, profile: DEFAULT_PROFILE });
+}
+
+function runDraft(fields: object): Timeline {
+  const operations = [{ kind: "append", client: 0, atMs: 500, times: 40, everyMs: 100 }];
+  const plan = { format: 1, seed: "1", nodes: 3, operations, mishaps: [], healAtMs: 2000 };
+  return timelineOf([], { kind: "plan", text: JSON.stringify({ ...plan, ...fields }) });
+}
+
+/** The sentences of the page's list, a line for each. */
+function tell({ explanations }: Timeline): string {
+  return explanations.flatMap(({ weight, sentence }) => (weight > 0 ? sentence : [])).join("\n");
+}
+
+async function findDigest(...args: string[]): Promise<string> {
+  const lines: string[] = [];
+  expect(await main([...args, "--json"], (line) => void lines.push(line))).toBe(0);
+  return JSON.parse(lines.join("")).digest;
 }
 
 /** The conditions of a node, one after the other. */
@@ -51,7 +73,7 @@ test("a node that is started again follows the new leader, with its log", () => 
     { kind: "start", node: 0, atMs: 6000 },
     { kind: "end", atMs: 7000 },
   ]);
-  expect(timeline.ending.isGood).toBe(true);
+  expect(timeline.ending?.isGood).toBe(true);
   const conditions = conditionsOf(timeline, 0);
   expect(conditions.slice(conditions.indexOf("leader")).slice(0, 4)).toEqual([
     "leader",
@@ -82,45 +104,172 @@ test("every kind of action fits a plan, and what was cut is healed", () => {
     { kind: "end", atMs: 7000 },
   ];
   const timeline = timelineOf(actions);
-  expect(timeline.ending.isGood).toBe(true);
+  expect(timeline.ending?.isGood).toBe(true);
   expect(timeline.linkCuts.length).toBeGreaterThan(2);
   expect(timeline.linkCuts.every(({ until }) => until !== null && until <= 3_500_000)).toBe(true);
   expect(conditionsOf(timeline, 3)).toContain("outside");
   expect(timeline.states[3]?.at(-1)?.isVoter).toBe(true);
-  expect(decodeActions(encodeActions(actions))).toEqual(actions);
+  expect(decodeActions(encodeActions(actions))).toEqual({ actions, rest: null });
+  expect(tell(timeline).match(/^You /gm)).toHaveLength(actions.length);
+  expect(tell(timeline)).not.toContain("Nothing changes");
 });
 
-test("an address that was cut off or changed keeps its valid parts", () => {
-  expect(decodeActions("100crash1_200cu")).toEqual([{ kind: "crash", node: 1, atMs: 100 }]);
-  expect(decodeActions("x__-1heal_5crash_5cut1")).toEqual([]);
+test.for([
+  ["seed=1&nodes=3&do=100crash1_200cu", 'at "200cu"', 1],
+  ["seed=1&nodes=3&do=100crash1_5heal_200heal", 'at "5heal"', 1],
+  ["seed=1&nodes=3&do=5cut1", 'at "5cut1"', 0],
+  ["seed=1&nodes=3&do=100crash1&at=", 'at "at="', 1],
+  ["seed=1&nod", 'at "nod"', 0],
+  ["seed=1&nodes=", "1 to 6 nodes", 0],
+  ["seed=1&profile=qui", 'no profile "qui"', 0],
+  ["plan=%7B%22format%22%3A1%2C%2", "its plan is cut off", 0],
+  ["seed=1&nodes=3&bug=other", 'no bug "other"', 0],
+  ["se", "no valid seed", 0],
+] as const)("the link %s has an error, and keeps its valid actions", ([address, why, kept]) => {
+  const { state, problem } = decodeAddress(`#${address}`, ["known"]);
+  expect(problem).toContain(why);
+  expect(state.actions).toHaveLength(kept);
+  expect(state.bug).toBeNull();
 });
+
+test("a link has everything that the page shows", () => {
+  const { actions } = decodeActions("5cut-one-way0-1_6end");
+  const state = { ...FIRST_PAGE, actions, bug: "known", atMs: 7 };
+  expect(decodeAddress(encodeAddress(state), ["known"])).toEqual({ state, problem: null });
+});
+
+test("the page's first seed, and those of the manual, have the digest of the command", async () => {
+  const pages = ["README.md", "CONTRIBUTING.md", "docs/internals/simulation.md"];
+  const named = pages.flatMap((page) => readFileSync(page, "utf8").match(/(?<=--seed )\d+/g) ?? []);
+  expect(named).not.toEqual([]);
+  for (const seed of new Set([new Engine().findSeed(), ...named])) {
+    const { omitted, ending } = runSeed(seed);
+    expect(omitted, `the manual needs another seed than ${seed}`).toBeUndefined();
+    expect(ending?.note).toContain(`digest ${await findDigest("--seed", seed)}`);
+  }
+});
+
+test("a run says which parts of its plan it lacks", () => {
+  const programs = [{ kind: "producer", atMs: 500 }];
+  expect(runDraft({ programs }).omitted).toBe("its 1 client program");
+});
+
+test.for(["2193isolate0_2413append_4597heal_6000end", "1500crash0_3000start0"])(
+  "the plan that is saved after %s repeats the run",
+  async (text) => {
+    const order = { source: PLAYGROUND, actions: decodeActions(text).actions, openUntilMs: 6000 };
+    const saved = new Engine().save(order);
+    const folder = mkdtempSync(path.join(tmpdir(), "cairn-page-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    writeFileSync(path.join(folder, "plan.json"), saved.text);
+    expect(await findDigest("--plan", path.join(folder, "plan.json"))).toBe(saved.digest);
+    const [shown, repeated] = [
+      new Engine().run(order),
+      timelineOf([], { kind: "plan", text: saved.text }),
+    ];
+    const past = ({ states }: Timeline) => states.map((list) => list.filter(({ at }) => at < 6e6));
+    expect(past(repeated)).toEqual(past(shown));
+    expect((shown.ending ?? repeated.ending)?.note).toContain(saved.digest);
+  },
+);
+
+test("a playground runs only as far as asked, goes on from there, and reports progress", () => {
+  const reports: string[] = [];
+  const engine = new Engine((what) => void reports.push(what));
+  const order = { source: PLAYGROUND, actions: [], openUntilMs: 4000 };
+  const first = engine.run(order);
+  expect(first.ending).toBeNull();
+  expect(first.endsAt).toBeLessThanOrEqual(4e6);
+  reports.length = 0;
+  expect(engine.run({ ...order, openUntilMs: 9000 })).toEqual(timelineOf([]));
+  expect(reports[0]).toMatch(/: 4\.\d of 9\.0 s$/);
+});
+
+test("a healed partition is told: dropped entries, the new leader, the catching up, the retries", () => {
+  const timeline = timelineOf("2193isolate0_2413append_6597heal");
+  const after = tell(timeline).split("You heal everything.")[1];
+  expect(after).toMatch(/^n0 follows n[12], /m);
+  expect(after).toMatch(
+    /^n0 drops \d uncommitted entries \(entries \d+ to \d+\), .*\n(.*\n)*n0 has caught up/m,
+  );
+  expect(tell(timeline)).toMatch(/^Your client has retried for .* attempts/m);
+  expect(timeline.requests.find(({ from }) => from.startsWith("you"))?.attempts).toBeGreaterThan(1);
+  expect(tell(timelineOf([]))).not.toMatch(/drops|retried/);
+});
+
+test("a node that has failed for good is marked, and is not said to have the leader's log", () => {
+  const timeline = runDraft({ outside: [{ node: 2, how: "cut" }] });
+  expect(tell(timeline)).toContain("n2 fails for good: all its links are cut.");
+  expect(tell(timeline)).toMatch(
+    /recovered\. n[01] leads, and n[01] has the same log\. n2 has failed for good/,
+  );
+  expect(listTroubles(timeline.troubles, 2, timeline.endsAt)).toEqual(["failed for good"]);
+  expect(timeline.linkCuts.filter(({ until }) => until === null)[0]?.pairs).toHaveLength(4);
+});
+
+test("a removal is told, and the removed node is not said to have the leader's log", () => {
+  const timeline = timelineOf("2000remove1_4000end");
+  expect(tell(timeline)).toMatch(
+    /is asked to remove n1\.\n(.*\n)*n1 is removed\. .* voters n0 and n2\./,
+  );
+  expect(tell(timeline)).toMatch(/recovered\. n0 leads, and n2 has the same log\. n1 was removed/);
+  expect(listTroubles(timeline.troubles, 1, timeline.endsAt)).toEqual(["removed"]);
+});
+
+test("an action after the end is an error, and one without an effect says so", () => {
+  for (const late of ["4000crash1", "4000append", "4000end"])
+    expect(() => timelineOf(`1500crash0_2500end_${late}`)).toThrow(`"${late}" comes after`);
+  const told = tell(timelineOf("2000heal_2100crash1_2200crash1_2300start2"));
+  expect(told.match(/^You .* Nothing changes: /gm)).toHaveLength(3);
+});
+
+test.for([
+  ["hung-disk-deposes-its-leader", /^n\d fails for good: its disk hangs/m],
+  [
+    "full-leader-hands-over",
+    /^n\d suffers a full disk.*\n(.*\n)*n\d no longer suffers a full disk/m,
+  ],
+] as const)("the fault of the scenario %s is told", ([name, sentence]) => {
+  const [file = ""] = globSync(`scenarios/*/${name}.json`);
+  expect(tell(timelineOf([], { kind: "plan", text: readFileSync(file, "utf8") }))).toMatch(
+    sentence,
+  );
+});
+
+test("a slow disk is told and marked until it is healed", () => {
+  const timeline = timelineOf("2000slow1_3000heal");
+  expect(tell(timeline)).toMatch(/^n1 suffers a slow disk.*\n(.*\n)*n1 no longer suffers a slow/m);
+  const marks = [1.9e6, 2.5e6, 3.1e6].map((at) => listTroubles(timeline.troubles, 1, at));
+  expect(marks).toEqual([[], ["slow disk"], []]);
+});
+
+test("correct nodes are accused of nothing, and the end of a run is an event", () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const { explanations, endsAt, ending } = runSeed(String(seed));
+    expect(
+      explanations.filter(({ isCause }) => isCause),
+      `seed ${seed}`,
+    ).toEqual([]);
+    expect(explanations.at(-1)).toMatchObject({ at: endsAt, sentence: ending?.headline });
+  }
+}, 120_000);
 
 test("a timeline shows the run of the command line, and messages arrive after they were sent", () => {
   const text = readFileSync("scenarios/disk-faults/torn-tail-after-power-loss.json", "utf8");
   const timeline = timelineOf([], { kind: "plan", text });
-  expect(timeline.ending.note).toContain(runPlan(decodePlan(text)).digest);
+  expect(timeline.ending?.note).toContain(runPlan(decodePlan(text)).digest);
   const arrived = timeline.transmissions.filter(({ arrivedAt }) => arrivedAt !== null);
   expect(arrived.length).toBeGreaterThan(timeline.transmissions.length / 2);
   expect(arrived.every(({ sentAt, arrivedAt }) => (arrivedAt ?? 0) >= sentAt)).toBe(true);
 });
 
 test("an invalid plan is an error for the page", () => {
-  const source = { kind: "plan", text: '{"nodes": 0}' } as const;
-  expect(makeTimeline({ id: 7, source, actions: [], openUntilMs: 0 })).toMatchObject({
-    id: 7,
-    error: expect.stringContaining("nodes"),
-  });
+  expect(() => timelineOf([], { kind: "plan", text: '{"nodes": 0}' })).toThrow("nodes");
 });
 
 test("a file that is neither plan nor recording is an error for the page", () => {
-  const source = {
-    kind: "recordings",
-    files: [{ name: "a.png", bytes: new Uint8Array(9) }],
-  } as const;
-  expect(makeTimeline({ id: 8, source, actions: [], openUntilMs: 0 })).toEqual({
-    id: 8,
-    error: expect.stringMatching(/^a\.png: .*recording/),
-  });
+  const files = [{ name: "a.png", bytes: new Uint8Array(9) }];
+  expect(() => timelineOf([], { kind: "recordings", files })).toThrow(/^a\.png: .*recording/);
 });
 
 test("a node that is starved of CPU has one sentence, not one for each pause", () => {
@@ -143,17 +292,35 @@ test("the diagram has the last messages of a node in their order, and each heart
   ).toBe(true);
 });
 
-test("the page finds a run for each bug that it offers", async () => {
+/** What the diagram of each bug must say. */
+const CAUSES: Readonly<Record<string, RegExp>> = {
+  "ack-before-fsync": /confirms entry \d+, but has fsynced only/,
+  "vote-before-fsync": /sends its vote before it is fsynced/,
+  "vote-for-anyone": /votes for n\d in term \d+, although that log ends with/,
+  "quorum-half": /with the vote of n\d: 1 of \d voters\.\n.* leads without a majority/,
+  "old-term-commit": /commits entry \d+ of term \d+ before any of its own term/,
+  "read-before-own-commit": /before it has committed an entry of its own term/,
+  "duplicate-sequence-accepted": /has stored a client's retry as entry \d+, although/,
+  "uncommitted-read":
+    /tells a client that the log ends at offset \d+\. .* but only \d+ are committed/,
+};
+
+test("the page finds a run for each bug that it offers, and its diagram has the cause", async () => {
   const bugs = MUTANTS.filter(({ name, isOnPage }) => isOnPage && applies(name));
   const { dist, remove } = await buildSwitched(bugs);
   onTestFinished(remove);
   const switchOn = (...names: string[]) => Object.assign(globalThis, { mutantsOn: new Set(names) });
   switchOn();
-  const { findBrokenPlan } = await import(
-    pathToFileURL(`${dist}/sim/tools/page/bug-search.js`).href
-  );
+  const broken = await import(pathToFileURL(`${dist}/sim/tools/page/engine.js`).href);
   for (const { name } of bugs) {
     switchOn(name);
-    expect(runPlan(findBrokenPlan()).violation, `${name} is the cause`).toBeNull();
+    const engine: Engine = new broken.Engine();
+    const text = engine.search();
+    expect(runPlan(decodePlan(text)).violation, `${name} is the cause`).toBeNull();
+    const timeline = engine.run({ source: { kind: "plan", text }, actions: [], openUntilMs: 0 });
+    const places = (timeline.ending?.nodes ?? []).map((node) => timeline.names.indexOf(node));
+    const rows = sequenceOf(timeline, timeline.endsAt, places);
+    const said = rows.flatMap((row) => ("event" in row ? row.event.sentence : [])).join("\n");
+    expect(said, name).toMatch(CAUSES[name] ?? "a cause that this test knows");
   }
-});
+}, 300_000);

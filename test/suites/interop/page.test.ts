@@ -6,9 +6,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { type Browser, chromium, type Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
+import { DEFAULT_PROFILE } from "../../../sim/plan/profiles.ts";
+import { drawSeed } from "../../../sim/plan/swarm.ts";
 import { executablePath, isExcused } from "./chromium.ts";
 
 const repository = fileURLToPath(new URL("../../../", import.meta.url));
@@ -17,6 +19,7 @@ const file = path.join(folder, "run.html");
 
 /** It has no programs, so the browser runs it itself. */
 const PLAN = "scenarios/elections/new-voter-outvotes-a-wrong-clock.json";
+const PLAN_WITH_PROGRAMS = "scenarios/groups/owner-asks-a-deposed-leader.json";
 
 let browser: Browser;
 const troubles: string[] = [];
@@ -26,6 +29,11 @@ beforeAll(async () => {
   const text = sim("--plan", PLAN, "--page", file);
   expect(text).toContain("run.html");
   browser = await chromium.launch({ executablePath, args: ["--no-sandbox"] });
+});
+
+afterEach(async () => {
+  for (const context of browser?.contexts() ?? []) await context.close();
+  expect(troubles.splice(0)).toEqual([]);
 });
 
 afterAll(async () => {
@@ -41,16 +49,49 @@ function sim(...args: string[]): string {
   return stdout + stderr;
 }
 
-async function open(address = "", options = {}): Promise<Page> {
+async function open(address = "", options = {}, which = file): Promise<Page> {
   const page = await browser.newPage(options);
   page.on("pageerror", (error) => troubles.push(String(error)));
   page.on("request", (request) => {
     // A page that needs no network works from a file, and on a plane.
     if (!/^(file|blob|data):/.test(request.url())) troubles.push(request.url());
   });
-  await page.goto(`${pathToFileURL(file)}${address}`);
-  await page.locator("#wait").waitFor({ state: "hidden" });
+  await page.goto(`${pathToFileURL(which)}${address}`);
+  await settle(page);
   return page;
+}
+
+/** Waits for the engine's answer. */
+function settle(page: Page): Promise<void> {
+  return page.locator("#wait").waitFor({ state: "hidden", timeout: 100_000 });
+}
+
+function read(page: Page, selector: string): Promise<string> {
+  return page.locator(selector).innerText();
+}
+
+function findButton(page: Page, name: string): Locator {
+  return page.getByRole("button", { name, exact: true });
+}
+
+async function press(page: Page, name: string): Promise<void> {
+  await findButton(page, name).click();
+  await settle(page);
+}
+
+/** Saves the run, and returns the digests that the page and the command have for it. */
+async function saveAndRepeat(page: Page): Promise<[string | undefined, string]> {
+  const downloading = page.waitForEvent("download");
+  await page.locator("#save").click();
+  const plan = path.join(folder, "plan.json");
+  await (await downloading).saveAs(plan);
+  const said = /digest (\w+)/.exec(await read(page, "#kept"))?.[1];
+  return [said, JSON.parse(sim("--plan", plan, "--json")).digest];
+}
+
+function findSeedWithPrograms(): string {
+  for (let seed = 1; ; seed++)
+    if (drawSeed(String(seed), DEFAULT_PROFILE).programs?.length) return String(seed);
 }
 
 /** Goes to the end of what is known of the run. */
@@ -67,7 +108,6 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     await goToEnd(page);
     const { digest } = JSON.parse(sim("--plan", PLAN, "--json"));
     expect(await page.locator("#verdict").textContent()).toContain(`digest ${digest}`);
-    await page.close();
   });
 
   test("crashes the leader when asked, elects another, and has both in its address", async () => {
@@ -83,7 +123,6 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     await page.locator("#append").click();
     const address = await page.evaluate("location.hash");
     expect(address).toMatch(/do=\d+crash\d_\d+append/);
-    await page.close();
   });
 
   test("shows the bug that a reader puts in, with its facts and its last messages", async () => {
@@ -95,9 +134,9 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     expect(await verdict.textContent()).toContain("A promise is broken");
     expect(await verdict.locator("li").count()).toBeGreaterThan(1);
     const lastMessage = page.locator("#sequence li:has(i)").last();
-    expect(await lastMessage.textContent()).toContain("append-reply");
+    expect(await lastMessage.textContent()).toContain("I have stored up to entry");
+    expect(await read(page, "#sequence .cause")).toContain("has fsynced only");
     expect(await page.locator("#sequence li").last().textContent()).toContain("broken");
-    await page.close();
   });
 
   test("begins with a leader, and has the buttons for faults on a phone's first screen", async () => {
@@ -106,7 +145,6 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     expect(await page.getByRole("button", { name: /^n\d: leader/ }).count()).toBe(1);
     const crash = await page.getByRole("button", { name: "Crash", exact: true }).boundingBox();
     expect((crash?.y ?? Number.NaN) + (crash?.height ?? 0)).toBeLessThanOrEqual(viewport.height);
-    await page.close();
   });
 
   test("labels a second cluster, and does not link it to the first", async () => {
@@ -117,10 +155,9 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     await goToEnd(page);
     expect(await page.getByRole("button", { name: /leader, cluster [12], term/ }).count()).toBe(2);
     expect(await page.locator("#cluster .link").count()).toBe(1);
-    await page.close();
   });
 
-  test("fits a phone, can be used by keyboard, and had no trouble", async () => {
+  test("fits a phone, and can be used by keyboard", async () => {
     const page = await open("#seed=1&nodes=5", { viewport: { width: 360, height: 740 } });
     expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(360);
     await page.getByRole("button", { name: /^n1/ }).press("Enter");
@@ -134,7 +171,153 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     expect(await page.evaluate("document.activeElement.textContent.slice(0, 9)")).toBe("Freeze");
     await page.getByRole("button", { name: "Freeze" }).press("Enter");
     await expect.poll(() => page.evaluate("location.hash"), { timeout: 30_000 }).toMatch(/freeze1/);
-    await page.close();
-    expect(troubles).toEqual([]);
+  });
+});
+
+const SCREENS = [
+  { name: "a desktop", viewport: { width: 1280, height: 800 } },
+  { name: "a phone", viewport: { width: 360, height: 740 } },
+];
+
+describe.skipIf(isExcused).each(SCREENS)("what the page shows on $name", ({ viewport }) => {
+  // Such a page begins paused.
+  const screen = { viewport, reducedMotion: "reduce" };
+
+  test("opens with a seed that has the command's digest, and warns at the top of another", async () => {
+    const page = await open("#seed=1&nodes=3", screen);
+    await page.locator("#source").selectOption("seed");
+    await page.locator("#seed").waitFor();
+    const { digest } = JSON.parse(
+      sim("--seed", await page.locator("#seed").inputValue(), "--json"),
+    );
+    expect(await read(page, "#why")).toContain(digest);
+    expect(await page.locator("#notice").isVisible()).toBe(false);
+    const seed = findSeedWithPrograms();
+    await page.locator("#seed").fill(seed);
+    await page.locator("#seed").press("Enter");
+    await settle(page);
+    expect(await read(page, "#notice")).toMatch(new RegExp(`program.*--seed ${seed} --page`));
+    expect((await page.locator("#notice").boundingBox())?.y).toBeLessThan(100);
+  });
+
+  test("names a scenario in its menu, and marks the node that fails for good", async () => {
+    const page = await open("#seed=1&nodes=3", screen);
+    await page.locator("#source").selectOption("hung-disk-deposes-its-leader");
+    await settle(page);
+    await goToEnd(page);
+    expect(await page.locator("#source").inputValue()).toBe("hung-disk-deposes-its-leader");
+    expect(await page.getByRole("button", { name: /^n\d: .*failed for good$/ }).count()).toBe(1);
+  });
+
+  test("returns to a failure by Next, by the arrow keys and by the slider", async () => {
+    const page = await open("#seed=1&nodes=3&bug=quorum-half", screen);
+    await press(page, "Show a run that it breaks");
+    const verdict = page.locator("#verdict");
+    await verdict.waitFor();
+    expect(await read(page, "#sequence")).toContain("leads without a majority");
+    const next = () => press(page, "Next event");
+    for (const goOn of [next, () => page.keyboard.press("ArrowRight"), () => goToEnd(page)]) {
+      await press(page, "Previous event");
+      expect(await verdict.isVisible()).toBe(false);
+      await goOn();
+      expect(await verdict.isVisible()).toBe(true);
+    }
+  });
+
+  test.for([
+    ["#plan=%7B%22format%22%3A1%2C%22se", "cut off"],
+    ["#plan=%7B%22nodes%22%3A0%7D", "nodes"],
+    ["#seed=1&nodes=3&bug=unheard-of", 'no bug "unheard-of"'],
+    ["#seed=1&nodes=3&do=1500crash6", "there are 3 nodes"],
+    ["#seed=1&nodes=3&do=9500crash0_25", 'at "25"'],
+  ] as const)("has an error for %s, and still works", async ([address, why]) => {
+    const page = await open(address, screen);
+    await findButton(page, "Crash").waitFor();
+    expect(await read(page, "#error")).toContain(why);
+    await press(page, "Crash");
+    const clock = await read(page, "#clock");
+    await expect.poll(() => read(page, "#clock"), { timeout: 30_000 }).not.toBe(clock);
+    expect(await page.locator("#error").isVisible()).toBe(false);
+  });
+
+  test("has the newest entries and all buttons in view without a sideways scroll", async () => {
+    const page = await open("#seed=1&nodes=5&at=9000", screen);
+    const sticksOut = `[...document.querySelectorAll("button, .log *")].filter(
+      (each) => each.getBoundingClientRect().right > ${viewport.width}).length`;
+    expect(await page.evaluate(sticksOut)).toBe(0);
+    const newest = page.locator("#logs .log i:last-of-type:not(.none)");
+    expect(await newest.count()).toBeGreaterThan(0);
+    const isolate = await findButton(page, "Isolate").boundingBox();
+    expect(isolate?.y).toBeLessThan(viewport.height);
+  });
+});
+
+describe.skipIf(isExcused).each(SCREENS)("what a user does on $name", ({ viewport }) => {
+  const screen = { viewport, reducedMotion: "reduce" };
+
+  test("is kept as a link, and as a plan with the command's digest", async () => {
+    const page = await open("#seed=1&nodes=3&at=2000", screen);
+    await press(page, "Isolate");
+    await press(page, "Append a record");
+    const [said, repeated] = await saveAndRepeat(page);
+    expect(said).toBe(repeated);
+    await press(page, "End the faults and check all promises");
+    await press(page, "Copy a link");
+    const link = new URL(await page.getByLabel("The link").inputValue());
+    const other = await open(link.hash, screen);
+    await goToEnd(other);
+    const [, digest] = await saveAndRepeat(page);
+    expect(await read(other, "#verdict")).toContain(`digest ${digest}`);
+  });
+
+  test("is not offered by a recording, whose plan can be saved", async () => {
+    const recording = path.join(folder, "recording.html");
+    const { digest } = JSON.parse(
+      sim("--plan", PLAN_WITH_PROGRAMS, "--page", recording, "--json").split("\n")[0] ?? "",
+    );
+    const page = await open("", screen, recording);
+    expect(await page.locator("body").innerText()).not.toMatch(/a link|Crash/);
+    expect(await saveAndRepeat(page)).toEqual([digest, digest]);
+  });
+
+  test("is refused with a reason after the faults have ended", async () => {
+    const page = await open("#seed=1&nodes=3&do=1500crash0_2500end&at=4000", screen);
+    expect(await read(page, "#refusal")).toContain("The faults end at 2.50 s");
+    for (const name of ["Crash", "Append a record", "End the faults and check all promises"]) {
+      expect(await findButton(page, name).isDisabled()).toBe(true);
+      await findButton(page, name).press("Enter");
+    }
+    expect(page.url()).toContain("do=1500crash0_2500end&");
+  });
+
+  test("shows progress at once, and quick clicks keep their order", async () => {
+    const page = await open("#seed=1&nodes=3&at=3000", screen);
+    const isWaiting = await page.evaluate(`
+      for (const each of ["#actions button:last-child", "#heal"]) document.querySelector(each).click();
+      document.querySelector("#wait").checkVisibility()`);
+    expect(isWaiting).toBe(true);
+    await settle(page);
+    expect(page.url()).toMatch(/do=3001isolate\d_3002heal&/);
+    expect(await read(page, "#explanations")).toMatch(/can reach .* again/);
+  });
+
+  test("comes back by the browser's Back button, after it was replaced", async () => {
+    const page = await open("#seed=1&nodes=3&do=5000crash1&at=3000", screen);
+    await press(page, "Append a record");
+    expect(page.url()).not.toContain("crash");
+    expect(await read(page, "#kept")).toContain("replaced");
+    await page.goBack();
+    await expect.poll(() => read(page, "#clock"), { timeout: 30_000 }).toBe("3.00 s");
+    await press(page, "Copy a link");
+    expect(await page.getByLabel("The link").inputValue()).toContain("do=5000crash1&");
+  });
+
+  test("keeps the guide after an append, and the focus after a crash", async () => {
+    const page = await open("#seed=1&nodes=3&at=3000", screen);
+    await press(page, "Append a record");
+    expect(await read(page, "#guide")).toMatch(/^1 of 4/);
+    await findButton(page, "Crash").press("Enter");
+    await settle(page);
+    expect(await read(page, ":focus")).toBe("Start it again");
   });
 });

@@ -1,6 +1,13 @@
 // Draws the cluster: the nodes in a ring, the links between them, and the messages on their way.
 
-import type { Condition, NodeState, Timeline, Transmission } from "../timeline.ts";
+import {
+  type Condition,
+  listTroubles,
+  type NodeState,
+  REMOVED,
+  type Timeline,
+  type Transmission,
+} from "../timeline.ts";
 import { colourOf, lastBefore, set, svg, write } from "./dom.ts";
 
 const HEIGHT = 350;
@@ -37,6 +44,7 @@ interface NodeParts {
   readonly ring: SVGCircleElement;
   readonly role: SVGTextElement;
   readonly term: SVGTextElement;
+  readonly trouble: SVGTextElement;
 }
 
 export class ClusterView {
@@ -62,7 +70,7 @@ export class ClusterView {
   fit(): void {
     this.#size = innerWidth < NARROW_PIXELS ? NARROW : WIDE;
     const lowest = Math.max(HEIGHT / 2, ...this.#parts.map((_, place) => this.#at(place)[1]));
-    set(this.#root, "viewBox", `0 0 ${this.#size.width} ${Math.ceil(lowest) + 2 * RADIUS}`);
+    set(this.#root, "viewBox", `0 0 ${this.#size.width} ${Math.ceil(lowest) + 2 * RADIUS + 8}`);
     for (const [place, { group }] of this.#parts.entries()) this.#place(group, place);
     this.#cuts = "?";
   }
@@ -91,13 +99,14 @@ export class ClusterView {
     const timer = svg("circle", { r: RADIUS + 6, class: "timer", pathLength: 1 });
     const role = svg("text", { y: 15, class: "role" });
     const term = svg("text", { y: RADIUS + 22, class: "term" });
+    const trouble = svg("text", { y: RADIUS + 37, class: "trouble" });
     const label = svg("text", { y: 1, class: "name" }, name);
     const attributes = {
       tabindex: 0,
       role: "button",
       class: "node",
     };
-    const group = svg("g", attributes, ring, timer, label, role, term);
+    const group = svg("g", attributes, ring, timer, label, role, term, trouble);
     group.addEventListener("click", () => this.#picked(place));
     group.addEventListener("keydown", (event) => {
       if (event.key !== "Enter" && event.key !== " ") return;
@@ -106,7 +115,7 @@ export class ClusterView {
       this.#picked(place);
     });
     this.#place(group, place);
-    return { group, ring, timer, role, term };
+    return { group, ring, timer, role, term, trouble };
   }
 
   #place(group: SVGGElement, place: number): void {
@@ -123,14 +132,19 @@ export class ClusterView {
     const parts = this.#parts[place];
     if (parts === undefined) return;
     const { group, ring, role, term } = parts;
-    const condition = CONDITIONS[state.condition];
+    const troubles = listTroubles(this.#timeline?.troubles ?? [], place, at);
+    const hasLeft = state.condition === "outside" && troubles.includes(REMOVED);
+    const condition = hasLeft ? "no member" : CONDITIONS[state.condition];
     set(group, "data-condition", state.condition);
     set(group, "aria-pressed", String(isSelected));
     const log = `${state.last} entries, ${state.commit} committed`;
     const name = this.#timeline?.names[place] ?? "";
     const cluster = showsCluster && state.cluster !== undefined ? `cluster ${state.cluster}, ` : "";
     const more = state.label ?? `${cluster}term ${state.term}${state.isStarved ? ", starved" : ""}`;
-    set(group, "aria-label", `${name}: ${condition}, ${state.label ?? `${more}, ${log}`}`);
+    const said = [condition, state.label ?? `${more}, ${log}`, ...troubles];
+    set(group, "aria-label", `${name}: ${said.join(", ")}`);
+    set(group, "data-trouble", troubles.join(", "));
+    write(parts.trouble, troubles.join(", "));
     set(ring, "stroke", colourOf(state.term));
     const [from, until] = state.timer ?? [0, 0];
     const left = TIMED.includes(state.condition) && at < until ? (until - at) / (until - from) : 0;

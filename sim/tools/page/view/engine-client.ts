@@ -1,7 +1,6 @@
 // Has plans run in a worker, by the engine as it is or with one of the page's bugs in it.
 
-import type { RunRequest, RunResult } from "../engine.ts";
-import type { Timeline } from "../timeline.ts";
+import type { Engine, EngineCall, EngineMessage, EngineMethod, RunOrder } from "../engine.ts";
 import { byId } from "./dom.ts";
 
 /** A bug that the page can put into the engine: its text from `at` on is replaced. */
@@ -13,55 +12,82 @@ export interface Bug {
   readonly text: string;
 }
 
+export const BUGS: readonly Bug[] = JSON.parse(byId("bugs").textContent ?? "[]");
+
+/** A call that has run for longer is not waited for. A new worker is slow at first. */
+const PATIENCE_MS = 1000;
+
+interface Call extends EngineCall, Pick<PromiseWithResolvers<unknown>, "resolve" | "reject"> {
+  readonly bug: string | null;
+}
+
 export class EngineClient {
-  readonly bugs: readonly Bug[] = JSON.parse(byId("bugs").textContent ?? "[]");
-  readonly #received: (timeline: Timeline) => void;
-  readonly #failed: (why: string) => void;
-  #worker: Worker | null = null;
-  #bug: string | null = null;
-  #lastId = 0;
-  #found: (plan: string) => void = () => undefined;
+  readonly #progress: (what: string) => void;
+  #worker: { readonly thread: Worker; readonly bug: string | null } | null = null;
+  #running: { readonly call: Call; readonly since: number } | null = null;
+  #latest: Call | null = null;
 
-  constructor(received: (timeline: Timeline) => void, failed: (why: string) => void) {
-    this.#received = received;
-    this.#failed = failed;
+  constructor(progress: (what: string) => void) {
+    this.#progress = progress;
   }
 
-  /** Only the answer to the last order counts. */
-  order(order: Omit<RunRequest, "id">, bug: string | null): void {
-    this.#post(order, bug);
+  /** Only the latest call counts. The promise of an earlier one never settles. */
+  call<Method extends EngineMethod>(
+    method: Method,
+    bug: string | null,
+    order?: RunOrder,
+  ): Promise<ReturnType<Engine[Method]>> {
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+    this.#latest = { method, order, bug, resolve, reject };
+    this.#next();
+    return promise as Promise<ReturnType<Engine[Method]>>;
   }
 
-  /** Calls `found` with the text of a small plan that fails with this bug. */
-  search(bug: string, found: (plan: string) => void): void {
-    this.#found = found;
-    this.#post({}, bug);
+  /** Ends the worker, and with it all calls. */
+  stop(): void {
+    this.#worker?.thread.terminate();
+    [this.#worker, this.#running] = [null, null];
   }
 
-  #post(order: object, bug: string | null): void {
-    if (this.#worker === null || bug !== this.#bug) {
-      this.#worker?.terminate();
-      this.#worker = this.#makeWorker(bug);
-      this.#bug = bug;
+  /** Begins the latest call, unless it should wait for an earlier one. */
+  #next(): void {
+    const [call, running] = [this.#latest, this.#running];
+    if (call === null || call === running?.call) return;
+    const isStale = running !== null && performance.now() - running.since > PATIENCE_MS;
+    if (isStale || call.bug !== this.#worker?.bug) this.stop();
+    if (this.#running !== null) return;
+    this.#worker ??= { thread: this.#startWorker(call.bug), bug: call.bug };
+    this.#running = { call, since: performance.now() };
+    this.#worker.thread.postMessage({ method: call.method, order: call.order });
+  }
+
+  #receive(message: EngineMessage): void {
+    const call = this.#running?.call;
+    const isLatest = call !== undefined && call === this.#latest;
+    if ("progress" in message) this.#progress(message.progress);
+    else {
+      this.#running = null;
+      if (isLatest) this.#latest = null;
+      if (isLatest && "result" in message) call.resolve(message.result);
+      if (isLatest && "error" in message) call.reject(new Error(message.error));
     }
-    this.#lastId++;
-    this.#worker.postMessage({ ...order, id: this.#lastId });
+    this.#next();
   }
 
-  #makeWorker(name: string | null): Worker {
+  #startWorker(name: string | null): Worker {
     let engine = byId("engine").textContent ?? "";
-    const bug = this.bugs.find((known) => known.name === name);
+    const bug = BUGS.find((known) => known.name === name);
     if (bug !== undefined)
       engine = engine.slice(0, bug.at) + bug.text + engine.slice(bug.at + bug.length);
     const address = URL.createObjectURL(new Blob([engine], { type: "text/javascript" }));
     const worker = new Worker(address);
-    worker.onmessage = ({ data }: MessageEvent<RunResult>) => {
-      if (data.id !== this.#lastId) return;
-      if ("timeline" in data) this.#received(data.timeline);
-      else if ("plan" in data) this.#found(data.plan);
-      else this.#failed(data.error);
+    URL.revokeObjectURL(address);
+    worker.onmessage = ({ data }: MessageEvent<EngineMessage>) => this.#receive(data);
+    worker.onerror = ({ message }) => {
+      worker.terminate();
+      this.#worker = null;
+      this.#receive({ error: message || "the browser started no worker" });
     };
-    worker.onerror = ({ message }) => this.#failed(message || "the browser started no worker");
     return worker;
   }
 }

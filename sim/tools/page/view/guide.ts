@@ -1,7 +1,7 @@
 // The guided first minute: the next step follows from what the reader has done, and what is shown.
 
+import type { UserAction } from "../actions.ts";
 import type { NodeState } from "../timeline.ts";
-import type { UserAction } from "../user-actions.ts";
 
 /** What to do next, after these actions. A reader who goes another way is left alone. */
 export function guideOf(
@@ -11,7 +11,7 @@ export function guideOf(
 ): string {
   const leader = names[states.findIndex(({ condition }) => condition === "leader")];
   const down = names[states.findIndex(({ condition }) => condition === "down")];
-  const path = done.map(({ kind }) => kind).join();
+  const path = done.flatMap(({ kind }) => (kind === "append" ? [] : kind)).join();
   if (names.length < 3) return "";
   if (path === "") {
     return leader === undefined

@@ -35,6 +35,7 @@ export class ExplanationsView {
     if (last === this.#last) return;
     this.#last = last;
     const shown = fold(this.#explanations.slice(0, last + 1));
+    const hadFocus = this.#root.contains(document.activeElement);
     this.#root.replaceChildren(
       ...shown.map(({ explanation, times }) => {
         const time = html("time", {}, `${(explanation.at / 1e6).toFixed(2)} s`);
@@ -45,6 +46,7 @@ export class ExplanationsView {
         return html("li", { class: `weight-${explanation.weight}` }, button);
       }),
     );
+    if (hadFocus) this.#root.querySelector("button")?.focus({ preventScroll: true });
   }
 }
 
@@ -95,8 +97,10 @@ export class RequestsView {
       const isOver = request.endedAt !== null && request.endedAt <= at;
       const outcome = isOver ? request.outcome : "pending";
       const where = request.offset !== null && outcome === "ok" ? `, offset ${request.offset}` : "";
+      const tries =
+        isOver && (request.attempts ?? 1) > 1 ? `, after ${request.attempts} attempts` : "";
       set(row, "class", outcome);
-      write(row, `${request.from}: ${OUTCOMES[outcome]}${where}`);
+      write(row, `${request.from}: ${OUTCOMES[outcome]}${where}${tries}`);
     }
   }
 }

@@ -1,9 +1,11 @@
 // Draws the end of each node's log: a column for each index, coloured by the term of its entry.
 
-import type { NodeState, Runs, Timeline } from "../timeline.ts";
+import { findTerm, type NodeState, type Timeline } from "../timeline.ts";
 import { colourOf, html, set, write } from "./dom.ts";
 
-const COLUMNS = 24;
+const COLUMNS_MAX = 24;
+/** The widths of a column and of a node's name, as in page.css. */
+const [COLUMN_PIXELS, NAME_PIXELS] = [19, 30];
 
 export class LogsView {
   readonly #root: HTMLElement;
@@ -21,14 +23,22 @@ export class LogsView {
     // Other protocols have none.
     const section = this.#root.closest("section");
     if (section !== null) section.hidden = timeline.logs.size === 0;
-    if (!isOther) return;
+    if (isOther) this.fit();
+  }
+
+  /** Makes as many columns as the page has room for. */
+  fit(): void {
+    const timeline = this.#timeline;
+    if (timeline === null) return;
+    const room = Math.floor((this.#root.clientWidth - NAME_PIXELS) / COLUMN_PIXELS);
+    const length = Math.min(COLUMNS_MAX, room);
     this.#rows.length = 0;
     this.#heads.length = 0;
-    const indexes = Array.from({ length: COLUMNS }, () => html("span", { class: "index" }));
+    const indexes = Array.from({ length }, () => html("span", { class: "index" }));
     this.#heads.push(...indexes);
     const head = html("div", { class: "log", "aria-hidden": "true" }, html("b"), ...indexes);
     const rows = timeline.names.map((name) => {
-      const cells = Array.from({ length: COLUMNS }, () => html("i"));
+      const cells = Array.from({ length }, () => html("i"));
       const sum = html("span", { class: "sum" });
       this.#rows.push({ cells, sum });
       return html("div", { class: "log" }, html("b", {}, name), ...cells, sum);
@@ -39,8 +49,8 @@ export class LogsView {
   draw(states: readonly NodeState[]): void {
     const timeline = this.#timeline;
     if (timeline === null) return;
-    const end = Math.max(COLUMNS, ...states.map(({ last }) => last));
-    const first = end - COLUMNS + 1;
+    const end = Math.max(this.#heads.length, ...states.map(({ last }) => last));
+    const first = end - this.#heads.length + 1;
     for (const [column, head] of this.#heads.entries()) {
       const index = first + column;
       write(head, index % 5 === 0 ? String(index) : "");
@@ -63,17 +73,11 @@ export class LogsView {
               ? "durable"
               : "written";
       set(cell, "class", progress);
-      const colour = progress === "none" ? "" : colourOf(termAt(runs, index));
+      const colour = progress === "none" ? "" : colourOf(findTerm(runs, index));
       if (cell.dataset["colour"] === colour) continue;
       cell.dataset["colour"] = colour;
       cell.style.setProperty("--colour", colour);
     }
     write(row.sum, `${state.last} written, ${state.durable} durable, ${state.commit} committed`);
   }
-}
-
-function termAt(runs: Runs, index: number): number {
-  let term = 0;
-  for (const [first, of] of runs) if (first <= index) term = of;
-  return term;
 }

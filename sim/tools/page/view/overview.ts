@@ -53,9 +53,8 @@ function lookOf({ condition, term }: NodeState): readonly [colour: string, part:
       return ["var(--vote)", 0.6];
     case "down":
     case "lost":
-      return ["var(--bad)", 0.25];
     case "paused":
-      return ["var(--vote)", 0.25];
+      return ["var(--bad)", 0.25];
     case "absent":
       return ["var(--faint)", 0];
     default:

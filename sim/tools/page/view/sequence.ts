@@ -24,7 +24,7 @@ export class SequenceView {
     if (timeline === null || this.#key === String(at)) return;
     this.#key = String(at);
     const { names, ending, endsAt } = timeline;
-    const isBroken = !ending.isGood && at >= endsAt;
+    const isBroken = ending?.isGood === false && at >= endsAt;
     const concerned = isBroken ? (ending.nodes ?? names) : names;
     const places = concerned.map((name) => names.indexOf(name));
     const xOf = (place: number) => (100 * (place + 0.5)) / names.length;
@@ -60,10 +60,10 @@ function rowOf(
   const times = row.times > 1 ? ` (${row.times} times)` : "";
   const label = (x: number, text: string) => html("span", { style: `--x: ${x}%` }, text + times);
   if ("event" in row) {
-    const { node, sentence, weight } = row.event;
+    const { node, sentence, weight, isCause } = row.event;
     return html(
       "li",
-      { class: `event weight-${weight}` },
+      { class: `event weight-${weight}${isCause ? " cause" : ""}` },
       timeOf(row.at),
       html("p", {}, label(xOf(node), sentence)),
     );

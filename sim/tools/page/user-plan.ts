@@ -1,40 +1,11 @@
-// The actions of a user on the page, and the plan that follows from them. Actions are part of the
-// plan, so a link with them repeats the run exactly.
+// The plan that follows from the actions of a user. They are part of the plan, so a link with them
+// repeats the run exactly.
 
-import { type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
-
-/** All times are whole simulated milliseconds. */
-export type UserAction =
-  | { readonly kind: "append"; readonly atMs: number }
-  | { readonly kind: "heal"; readonly atMs: number }
-  | { readonly kind: "end"; readonly atMs: number }
-  | { readonly kind: NodeAction; readonly atMs: number; readonly node: number }
-  | {
-      readonly kind: LinkAction;
-      readonly atMs: number;
-      readonly node: number;
-      readonly to: number;
-    };
-
-const NODE_ACTIONS = [
-  "crash",
-  "power",
-  "start",
-  "freeze",
-  "slow",
-  "hang",
-  "corrupt",
-  "isolate",
-  "add",
-  "remove",
-  "lead",
-] as const;
-const LINK_ACTIONS = ["cut", "cut-one-way"] as const;
-export type NodeAction = (typeof NODE_ACTIONS)[number];
-export type LinkAction = (typeof LINK_ACTIONS)[number];
+import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
+import { encodeActions, type UserAction } from "./actions.ts";
 
 /** A fault that a person began lasts until it is healed, or until the run ends. */
-const UNTIL_HEALED_MS = 3_600_000;
+export const UNTIL_HEALED_MS = 3_600_000;
 /** The client that appends records on behalf of the user. */
 export const OWN_CLIENT = 200;
 const OPERATOR = 201;
@@ -61,24 +32,23 @@ export function playground(seed: string, nodes: number, actions: readonly UserAc
       { kind: "append", client: 1, atMs: 950, times: 100_000, everyMs: 700 },
     ],
     mishaps: [],
-    healAtMs: 30_000,
+    healAtMs: UNTIL_HEALED_MS,
   };
 }
 
 /**
- * The plan with everything that a person did. Its faults end at `openUntilMs` or later, unless the
- * person ends them. Throws BadPlan if an action does not fit the plan.
+ * The plan with everything that a person did. Throws BadPlan if an action does not fit the plan.
  */
-export function withActions(
-  draft: PlanDraft,
-  actions: readonly UserAction[],
-  openUntilMs = 0,
-): Plan {
+export function withActions(draft: PlanDraft, actions: readonly UserAction[]): Plan {
   const operations = [...draft.operations];
   let mishaps: InjectedFault[] = [...draft.mishaps];
-  let healAtMs = Math.max(draft.healAtMs, openUntilMs);
+  let { healAtMs } = draft;
   for (const action of actions) {
     const { atMs } = action;
+    if (atMs >= healAtMs)
+      throw new BadPlan(
+        `"${encodeActions([action])}" comes after the faults have ended at ${healAtMs} ms`,
+      );
     if (action.kind === "end") healAtMs = atMs;
     else if (action.kind === "heal") mishaps = mishaps.map((fault) => endedAt(fault, atMs, null));
     else if (action.kind === "start")
@@ -127,7 +97,12 @@ function plannedFaultOf(action: FaultAction): InjectedFault {
 }
 
 /** The faults that keep a node from running. */
-const ENDED_BY_START: ReadonlySet<InjectedFault["kind"]> = new Set(["crash", "pause", "disk-hang"]);
+const ENDED_BY_START: ReadonlySet<InjectedFault["kind"]> = new Set([
+  "crash",
+  "stop",
+  "pause",
+  "disk-hang",
+]);
 
 /**
  * The fault, if it lasts at `atMs`, ends then. With a `node`, only if it keeps this node from
@@ -142,33 +117,4 @@ function endedAt(fault: InjectedFault, atMs: number, node: number | null): Injec
   if ("downMs" in fault && !("forMs" in fault) && fault.atMs + fault.downMs > atMs)
     return { ...fault, downMs: spentMs };
   return fault;
-}
-
-// ---- in the page's address ----
-
-/** For example `4200crash1_4950cut0-2_6000heal`. */
-export function encodeActions(actions: readonly UserAction[]): string {
-  return actions
-    .map((action) => {
-      const node = "node" in action ? action.node : "";
-      const to = "to" in action ? `-${action.to}` : "";
-      return `${action.atMs}${action.kind}${node}${to}`;
-    })
-    .join("_");
-}
-
-/** Leaves out what it does not understand, as a link that was cut off may end in half an action. */
-export function decodeActions(text: string): UserAction[] {
-  return text.split("_").flatMap((part): UserAction[] => {
-    const [, at = "", kind = "", node, to] =
-      /^(\d{1,9})([a-z-]*[a-z])(\d)?(?:-(\d))?$/.exec(part) ?? [];
-    const atMs = Number(at);
-    if (kind === "append" || kind === "heal" || kind === "end") return [{ kind, atMs }];
-    if (node === undefined) return [];
-    const link = LINK_ACTIONS.find((known) => known === kind);
-    if (link !== undefined)
-      return to === undefined ? [] : [{ kind: link, atMs, node: Number(node), to: Number(to) }];
-    const known = NODE_ACTIONS.find((one) => one === kind);
-    return known === undefined ? [] : [{ kind: known, atMs, node: Number(node) }];
-  });
 }
