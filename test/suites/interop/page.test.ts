@@ -167,10 +167,10 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     const seconds = async () =>
       Number.parseFloat((await page.locator("#clock").textContent()) ?? "");
     const later = (await seconds()) + 25;
-    await expect.poll(seconds, { timeout: 30_000 }).toBeGreaterThan(later);
+    await expect.poll(seconds).toBeGreaterThan(later);
     expect(await page.evaluate("document.activeElement.textContent.slice(0, 9)")).toBe("Freeze");
     await page.getByRole("button", { name: "Freeze" }).press("Enter");
-    await expect.poll(() => page.evaluate("location.hash"), { timeout: 30_000 }).toMatch(/freeze1/);
+    await expect.poll(() => page.evaluate("location.hash")).toMatch(/freeze1/);
   });
 });
 
@@ -236,7 +236,7 @@ describe.skipIf(isExcused).each(SCREENS)("what the page shows on $name", ({ view
     expect(await read(page, "#error")).toContain(why);
     await press(page, "Crash");
     const clock = await read(page, "#clock");
-    await expect.poll(() => read(page, "#clock"), { timeout: 30_000 }).not.toBe(clock);
+    await expect.poll(() => read(page, "#clock")).not.toBe(clock);
     expect(await page.locator("#error").isVisible()).toBe(false);
   });
 
@@ -307,7 +307,7 @@ describe.skipIf(isExcused).each(SCREENS)("what a user does on $name", ({ viewpor
     expect(page.url()).not.toContain("crash");
     expect(await read(page, "#kept")).toContain("replaced");
     await page.goBack();
-    await expect.poll(() => read(page, "#clock"), { timeout: 30_000 }).toBe("3.00 s");
+    await expect.poll(() => read(page, "#clock")).toBe("3.00 s");
     await press(page, "Copy a link");
     expect(await page.getByLabel("The link").inputValue()).toContain("do=5000crash1&");
   });

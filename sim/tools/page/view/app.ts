@@ -103,6 +103,7 @@ class App {
     this.#state = { ...this.#state, actions: [...earlier, { ...action, atMs } as UserAction] };
     // The next click gets a later time, even if it comes before the engine's answer.
     this.#player.branch(atMs * 1000);
+    this.#writeAddress();
     if (action.kind === "end") this.#buttons.disable("The faults have ended.");
     const replaced =
       "This has replaced what you did later. The browser's Back button returns to that.";
@@ -194,9 +195,9 @@ class App {
     history.pushState(null, "", location.href);
   }
 
-  /** Only a run that works gets an address. */
+  /** Only a source that has run gets an address. */
   #writeAddress(): void {
-    if (this.#shown !== this.#state) return;
+    if (this.#shown?.source !== this.#state.source) return;
     const address = encodeAddress({ ...this.#state, atMs: Math.ceil(this.#player.at / 1000) });
     history.replaceState(null, "", `#${address}`);
   }
