@@ -12,6 +12,7 @@ import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { DEFAULT_PARTITION, type LogIndex } from "../../base/ids.ts";
 import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batch.ts";
+import type { StartOf } from "../../entries/start-of.ts";
 import { isKept, readKept } from "../archive/reads.ts";
 import type { Sees } from "../context.ts";
 import { DiskError, type Flow, Gate, Mutex } from "../flow.ts";
@@ -133,15 +134,17 @@ export class LogReader {
     this.#parts.reports.next.excess.push({ readId, trims: "kind" in found ? [] : found });
   }
 
-  measure(readId: number): void {
+  measure(readId: number, startOf?: StartOf): void {
     const { runner, reports } = this.#parts;
-    runner.start(this.#measure(readId), ({ fault }) => {
+    runner.start(this.#measure(readId, startOf), ({ fault }) => {
       reports.next.sizes.push({ kind: "failed", readId, fault });
     });
   }
 
-  *#measure(readId: number): Flow<void> {
-    const sizes = yield* this.#persistently(() => partitionSizes(this.#parts, this.#topics));
+  *#measure(readId: number, startOf?: StartOf): Flow<void> {
+    const sizes = yield* this.#persistently(() =>
+      partitionSizes(this.#parts, this.#topics, startOf),
+    );
     this.#parts.reports.next.sizes.push(
       "kind" in sizes ? { readId, ...sizes } : { kind: "sizes", readId, ...sizes },
     );

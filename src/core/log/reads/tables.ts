@@ -192,3 +192,13 @@ export function bisect(from: number, to: number, holds: (each: number) => boolea
   }
   return low;
 }
+
+/** An estimate, as if all records of the extent had the same size. */
+export function bytesBetween(
+  { offset, endOffset, bytes }: Extent,
+  from: number,
+  to: number,
+): number {
+  const records = Math.min(endOffset, to) - Math.max(offset, from);
+  return records > 0 ? (bytes * records) / (endOffset - offset) : 0;
+}

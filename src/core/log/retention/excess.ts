@@ -8,7 +8,7 @@ import type { Row as ArchivedRow } from "../archive/table.ts";
 import type { Flow } from "../flow.ts";
 import type { ReadContext } from "../reads/context.ts";
 import type { Lookup } from "../reads/lookup.ts";
-import { type Extent, itemAt, type Part, type Row, search } from "../reads/tables.ts";
+import { bytesBetween, itemAt, type Part, type Row, search } from "../reads/tables.ts";
 import type { TopicLookup } from "../reads/topic-lookup.ts";
 import { archiveExpiry, type Expiry, logExpiry, NO_EXPIRY } from "./ages.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention.ts";
@@ -124,10 +124,4 @@ function* searchFile(state: Search, file: SearchedFile): Flow<void> {
     else if (first.found !== null) state.keptFrom = first.found.index;
   }
   state.excessBytes += bytesBetween(extent, limits.startOffset, state.startOffset);
-}
-
-/** An estimate, as if all records of the extent had the same size. */
-function bytesBetween({ offset, endOffset, bytes }: Extent, from: Offset, to: Offset): number {
-  const records = Math.min(endOffset, to) - Math.max(offset, from);
-  return records > 0 ? (bytes * records) / (endOffset - offset) : 0;
 }
