@@ -43,6 +43,7 @@ test.each([
   '{"value":"","id":1}',
   '{"value":"","key":1}',
   '{"value":"","time":"1"}',
+  '{"value":"","time":"2027-02-31T12:00:00Z"}',
   '{"value":"","time":"2026-01-31T12:00:00"}',
   '{"value":"","partition":-1}',
   '{"value":"","headers":{"a":1}}',

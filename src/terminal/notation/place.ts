@@ -1,5 +1,6 @@
 // A place in a partition as people write it: an offset, a time, an age, `begin` or `end`.
 
+import { parseDate } from "../../core/base/encoding/utc.ts";
 import { CommandError, EXIT } from "../exit.ts";
 
 /** Where to start or stop: an offset, a time, or an end of the log. */
@@ -17,7 +18,7 @@ export function placeOf(text: string | undefined, nowMs: number, flag = "--from"
   if (amount !== undefined) {
     return new Date(nowMs - Number(amount) * AGO_MS[unit as keyof typeof AGO_MS]);
   }
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  const timeMs = parseDate(text);
   if (!Number.isNaN(timeMs)) return new Date(timeMs);
   const known = "an offset, `begin`, `end`, a time (2026-01-31T12:00Z) or how long ago (10m)";
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);

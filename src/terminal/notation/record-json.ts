@@ -1,6 +1,7 @@
 // A record as one line of JSON, which `consume --json` writes and `produce --from-json` reads.
 
 import type { ReadRecord, RecordToAppend } from "../../client/client.ts";
+import { parseDate } from "../../core/base/encoding/utc.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { withExtras } from "../../core/entries/record-batch.ts";
 
@@ -78,7 +79,7 @@ export function recordOfJson(line: Uint8Array): PlacedRecord | string {
     headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
   }
   const { isNull, time, partition } = fields;
-  const timeMs = ISO_TIME.test(String(time)) ? Date.parse(String(time)) : undefined;
+  const timeMs = ISO_TIME.test(String(time)) ? parseDate(String(time)) : undefined;
   if (time !== undefined && !isCount(timeMs)) return 'needs "time" like 2026-01-31T12:00:00Z';
   if (partition !== undefined && !isCount(partition)) return 'needs a whole number as "partition"';
   const { createdMs = timeMs } = fields;

@@ -21,3 +21,13 @@ export function exactUtcText(wallMs: number): string {
 export function parseUtcText(text: string): number {
   return new DateOfTime(text).getTime();
 }
+
+/** Reads a time that begins with a date, such as 2026-12-24. NaN if it is none, or there is no such day. */
+export function parseDate(text: string): number {
+  if (!/^(\d{4}|[+-]\d{6})-\d\d-\d\d(?!\d)/.test(text)) return Number.NaN;
+  // Date takes February 30 for a day in March.
+  const lateDay = /^[+-]?\d+-\d\d-(?:29|3\d)/.exec(text)?.[0];
+  if (lateDay !== undefined && !exactUtcText(parseUtcText(lateDay)).startsWith(lateDay))
+    return Number.NaN;
+  return parseUtcText(text);
+}
