@@ -1,11 +1,11 @@
 // `cairn transactions`: lists the open transactions, and aborts one.
 
-import type { OpenTransaction } from "../client/client.ts";
+import { CairnError, type OpenTransaction } from "../client/client.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { drawTable } from "../terminal/table.ts";
-import { printResult } from "../terminal/terminal.ts";
+import { printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
-import type { OutputFlags } from "./hints.ts";
+import { type OutputFlags, wholeNumber } from "./hints.ts";
 
 const PARTITIONS_SHOWN = 3;
 
@@ -17,22 +17,34 @@ export async function runTransactionList(flags: OutputFlags): Promise<void> {
 
 export async function runTransactionAbort(
   id: string,
-  flags: OutputFlags & ConfirmFlags,
+  flags: OutputFlags & ConfirmFlags & { readonly serial?: string },
 ): Promise<void> {
   const what = `the transaction ${id}`;
-  await confirm(`Abort ${what}?`, `this discards the records of ${what}`, flags);
-  await withClient(findTarget(flags), {}, (client) => client.abortTransaction(id));
+  const given = flags.serial === undefined ? undefined : wholeNumber("--serial", flags.serial);
+  await withClient(findTarget(flags), {}, async (client) => {
+    if (flags.yes === true) return client.abortTransaction(id, { serial: given });
+    const open = (await client.listTransactions()).find(
+      (each) => each.id === id && each.serial === (given ?? each.serial),
+    );
+    if (open === undefined) {
+      const why = given === undefined ? "is not open" : `with the serial ${given} has ended`;
+      throw new CairnError("transaction-state", `${what} ${why}`);
+    }
+    for (const line of draw([open], Date.now())) printNote(line);
+    await confirm(`Abort ${what}?`, `this discards the records of ${what}`, flags);
+    await client.abortTransaction(id, { serial: open.serial });
+  });
   await printResult(flags, { aborted: id }, `${what} was aborted`);
 }
 
 function draw(open: readonly OpenTransaction[], nowMs: number): readonly string[] {
   const seconds = (ms: number) => `${Math.max(0, Math.round(ms / 1000))} s`;
-  const rows = open.map(({ id, startedMs, timeoutMs, partitions }) => {
+  const rows = open.map(({ id, serial, startedMs, timeoutMs, partitions }) => {
     const held = partitions
       .slice(0, PARTITIONS_SHOWN)
       .map(({ topic, partition, firstOffset }) => `${topic}/${partition} at ${firstOffset}`);
     if (partitions.length > held.length) held.push(`${partitions.length - held.length} more`);
-    return [id, seconds(nowMs - startedMs), seconds(timeoutMs), held.join(", ")];
+    return [id, `${serial}`, seconds(nowMs - startedMs), seconds(timeoutMs), held.join(", ")];
   });
-  return drawTable(["id", "age", "timeout", "holds back"], rows);
+  return drawTable(["id", "serial", "age", "timeout", "holds back"], rows);
 }

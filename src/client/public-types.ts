@@ -67,7 +67,7 @@ export type {
   TopicRecord,
 } from "./topics.ts";
 export type { Transaction, TransactionTopic } from "./transactions/transaction.ts";
-export type { TransactionOptions } from "./transactions/transactions.ts";
+export type { AbortTransactionOptions, TransactionOptions } from "./transactions/transactions.ts";
 export type { TypedReadOptions, TypedRecord, TypedRecordInput, TypedTopic } from "./typed-topic.ts";
 export type {
   Delivery,

@@ -376,6 +376,8 @@ function transactionMethods({ transactions }: LogService): Methods<Of<"cairn.v1.
     EndTransaction: (caller, request) => transactions.end(caller, request),
     ListTransactions: (caller, { from }) => transactions.list(caller, from),
     AbortTransaction: (caller, { transactionId }) => transactions.abort(caller, transactionId),
+    AbortListedTransaction: (caller, { transactionId, serial }) =>
+      transactions.abort(caller, transactionId, serial),
   };
 }
 

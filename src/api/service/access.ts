@@ -138,6 +138,7 @@ export const ACCESS: AccessTable = {
   [RPC.Trim.path]: topicNeed(DEFAULT_TOPIC, "delete"),
   [RPC.ChangeSettings.path]: clusterNeed("alter-configs"),
   [RPC.AbortTransaction.path]: clusterNeed("alter"),
+  [RPC.AbortListedTransaction.path]: clusterNeed("alter"),
   [GET_SERVER_PATH]: DESCRIBE,
   "/grpc.health.v1.Health/Check": AUTHENTICATED,
   "/grpc.health.v1.Health/Watch": AUTHENTICATED,

@@ -11,6 +11,7 @@ import type { PartitionInfo, TopicPlace, TopicSettings } from "../../core/entrie
 import {
   type ProducerChange,
   type ProducerEpoch,
+  type TransactionCondition,
   validateChange,
 } from "../../core/entries/transactions.ts";
 import type { OffloadStatus } from "../../core/node/offload/status.ts";
@@ -222,11 +223,12 @@ export class NodeRequests {
     caller: Caller,
     change: ProducerChange,
     isImplicit = true,
+    only?: Pick<TransactionCondition, "begunAt">,
   ): Promise<ProducerEpoch | Fault> {
     const what = validateChange(change);
     if (what !== null) return { code: "malformed", what };
     const draft = controlDraft({ kind: "transaction", change }, this.#clock.wall());
-    const transaction = { id: change.id, isImplicit };
+    const transaction = { id: change.id, isImplicit, ...only };
     const answer = await this.ask(caller, {
       kind: "append",
       draft,

@@ -180,7 +180,8 @@ export function addTransactions(root: Command): void {
     async (flags) => (await module()).runTransactionList(flags),
   );
   adderTo(transactions)("abort <ID>", "Abort an open transaction.", "abort billing-1")
-    .option("--yes", "do not ask")
+    .option("--serial <N>", "only the transaction that the list shows with this serial")
+    .option("--yes", "do not ask; without --serial, abort whichever transaction is open")
     .action(async (id, flags) => (await module()).runTransactionAbort(id, flags));
 }
 

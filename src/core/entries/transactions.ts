@@ -4,6 +4,7 @@
 import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import * as layout from "../base/encoding/layout.ts";
 import { utf8Length } from "../base/encoding/utf8.ts";
+import type { Fault } from "../base/faults.ts";
 import { isCount, type Offset, type PartitionId } from "../base/ids.ts";
 import {
   type GroupCommit,
@@ -73,7 +74,17 @@ export interface TransactionCondition {
   readonly id: string;
   /** The entry needs no `add` before it. */
   readonly isImplicit: boolean;
+  /**
+   * The change is only for the open transaction that began at this index of the log. An epoch does
+   * not tell, because Kafka's older producers keep theirs from one transaction to the next.
+   */
+  readonly begunAt?: number;
 }
+
+export const TRANSACTION_ENDED: Fault = {
+  code: "transaction-state",
+  what: "that transaction has ended, so nothing was aborted",
+};
 
 /** The producer's records between these offsets of a partition are aborted. */
 export interface AbortedRange {

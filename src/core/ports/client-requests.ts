@@ -458,7 +458,8 @@ export interface TransactionInfo extends ProducerEpoch {
   readonly id: string;
   readonly phase: TransactionPhase;
   readonly timeoutMs: number;
-  /** The log time at which the phase began. */
+  /** The entry with which the phase began, and its log time. */
+  readonly index: LogIndex;
   readonly timestamp: WallMs;
   /** Of an open transaction. The first offset is null until it has records there. */
   readonly partitions: readonly (PartitionPlace & { readonly firstOffset: Offset | null })[];

@@ -52,6 +52,7 @@ export const GENERATED_RPCS = {
   EndTransaction: { path: "/cairn.v1.Transactions/EndTransaction", action: "describe", isOfTopic: false, route: "leader", isStream: false, request: messages.EndTransactionRequest, response: messages.SessionResponse },
   ListTransactions: { path: "/cairn.v1.Transactions/ListTransactions", action: "describe", isOfTopic: false, route: "leader", isStream: false, request: messages.ListTransactionsRequest, response: messages.ListTransactionsResponse },
   AbortTransaction: { path: "/cairn.v1.Transactions/AbortTransaction", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.AbortTransactionRequest, response: NO_RESULT },
+  AbortListedTransaction: { path: "/cairn.v1.Transactions/AbortListedTransaction", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.AbortListedTransactionRequest, response: NO_RESULT },
   Produce: { path: "/log.v1.Log/Produce", action: "produce", isOfTopic: false, route: "leader", isStream: false },
   Consume: { path: "/log.v1.Log/Consume", action: "consume", isOfTopic: false, route: "follower", isStream: false },
   ConsumeStream: { path: "/log.v1.Log/ConsumeStream", action: "consume", isOfTopic: false, route: "follower", isStream: true },

@@ -3,7 +3,11 @@
 
 import type { Fault } from "../../../core/base/faults.ts";
 import { KAFKA_PRODUCER_MIN } from "../../../core/entries/record-batch.ts";
-import type { ProducerChange } from "../../../core/entries/transactions.ts";
+import {
+  type ProducerChange,
+  TRANSACTION_ENDED,
+  type TransactionCondition,
+} from "../../../core/entries/transactions.ts";
 import type { TransactionInfo } from "../../../core/ports/client-requests.ts";
 import type {
   EndTransactionRequest,
@@ -70,12 +74,15 @@ export class TransactionRequests {
     return { transactions: page.items.sort((a, b) => a.startedMs - b.startedMs), next: page.next };
   }
 
-  async abort(caller: Caller, id: string): Changed {
+  /** Without `serial`, it aborts the transaction that is open when the request arrives. */
+  async abort(caller: Caller, id: string, serial?: number): Changed {
     const found =
       this.#access.refusal(caller, clusterNeed("alter")) ?? (await this.#readOpen(caller, [id]));
     if ("code" in found) return refused(found);
     const [open] = found;
-    if (open !== undefined) return this.#change(caller, endOf(id, open, "abort"));
+    if (open !== undefined)
+      return this.#change(caller, endOf(id, open, "abort"), { begunAt: serial ?? open.index });
+    if (serial !== undefined) return refused(TRANSACTION_ENDED);
     return refused({ code: "transaction-state", what: "no transaction with this id is open" });
   }
 
@@ -89,15 +96,19 @@ export class TransactionRequests {
     return answer.kind === "transactions" ? answer.transactions : faultOf(answer);
   }
 
-  async #change(caller: Caller, change: ProducerChange): Changed {
-    const result = await this.#node.transact(caller, change);
+  async #change(
+    caller: Caller,
+    change: ProducerChange,
+    only?: Pick<TransactionCondition, "begunAt">,
+  ): Changed {
+    const result = await this.#node.transact(caller, change, true, only);
     return "code" in result ? refused(result) : result;
   }
 }
 
 /** The part of a transaction that the client may see, if any. */
 function showOpen(
-  { id, timestamp: startedMs, timeoutMs, partitions }: TransactionInfo,
+  { id, index: serial, timestamp: startedMs, timeoutMs, partitions }: TransactionInfo,
   allows: (need: Need) => boolean,
 ): OpenTransaction | null {
   // In the policy, an administrator of the cluster sees all of them.
@@ -109,7 +120,7 @@ function showOpen(
       ? [{ topic, partition, firstOffset }]
       : [],
   );
-  return { id, startedMs, timeoutMs, partitions: held };
+  return { id, startedMs, timeoutMs, partitions: held, serial };
 }
 
 function endOf(id: string, { producerId, epoch }: SessionResponse, outcome: "commit" | "abort") {

@@ -30,10 +30,10 @@ export function transactionsAnswer(
 }
 
 function infoOf(state: State, producer: TransactionalProducer): TransactionInfo {
-  const { id, producerId, epoch, phase, timeoutMs, timestamp, offsets } = producer;
+  const { id, producerId, epoch, phase, timeoutMs, index, timestamp, offsets } = producer;
   const partitions = placesOf(state, producer.partitions.toArray()).map((place) => {
     const own = state.topics.ranges.findOpen(place.id, producerId);
     return { ...place, firstOffset: own?.firstOffset ?? null };
   });
-  return { id, producerId, epoch, phase, timeoutMs, timestamp, partitions, offsets };
+  return { id, producerId, epoch, phase, timeoutMs, index, timestamp, partitions, offsets };
 }

@@ -27,6 +27,7 @@ import {
   type PendingOffsets,
   type ProducerChange,
   type ProducerEpoch,
+  TRANSACTION_ENDED,
   type TransactionChange,
   type TransactionCondition,
   validatePending,
@@ -163,6 +164,12 @@ export class TransactionTable {
     return isImplicit
       ? this.#checkRoom(producer, [partition])
       : wrongState("the partition is not in an open transaction");
+  }
+
+  /** Refuses a change that is meant for a transaction which has ended. */
+  checkStillOpen(condition: TransactionCondition | undefined): Fault | null {
+    if (condition?.begunAt === undefined) return null;
+    return this.#open.get(condition.id)?.index === condition.begunAt ? null : TRANSACTION_ENDED;
   }
 
   /** Why a change is refused; null if it is valid, or a retry. `now` is log time. */

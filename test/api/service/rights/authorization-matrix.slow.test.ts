@@ -115,6 +115,7 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/cairn.v1.Transactions/EndTransaction": [SESSION, TO_PRODUCE],
   "/cairn.v1.Transactions/ListTransactions": [{}, TO_DESCRIBE],
   "/cairn.v1.Transactions/AbortTransaction": [{}, TO_ADMINISTRATE],
+  "/cairn.v1.Transactions/AbortListedTransaction": [{}, TO_ADMINISTRATE],
   "/cairn.v1.Admin/Status": [{}, TO_DESCRIBE],
   "/cairn.v1.Admin/ChangeMembership": [{ remove: "nobody" }, TO_ADMINISTRATE],
   "/cairn.v1.Admin/TransferLeadership": [{ to: "n1" }, TO_ADMINISTRATE],

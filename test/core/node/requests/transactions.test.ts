@@ -121,3 +121,28 @@ test("pending offsets are committed although their group was deleted", () => {
     groups: [{ offsets: [{ offset: 5 }] }],
   });
 });
+
+test("an abort for one transaction is refused once the next has begun in the same epoch", () => {
+  const node = withTransaction(1);
+  const findOpen = () => {
+    const answer = node.ask({ kind: "read-transactions", ids: ["a"], isOpen: true });
+    return answer.kind === "transactions" ? answer.transactions[0] : undefined;
+  };
+  const abort = (begunAt = 0) => {
+    const change = { ...COMMIT, outcome: "abort", raisesEpoch: true } as const;
+    const draft = controlDraft({ kind: "transaction", change }, 1 as WallMs);
+    const transaction = { id: "a", isImplicit: true, begunAt };
+    const answer = node.ask({ kind: "append", draft, expectedEndOffset: null, transaction });
+    return answer.kind === "fault" ? answer.fault.code : answer.kind;
+  };
+  const first = findOpen();
+  node.change(COMMIT);
+  expect(abort(first?.index)).toBe("transaction-state");
+  expect(node.add(1)).toBe("appended");
+  const second = findOpen();
+  expect(second?.epoch).toBe(first?.epoch);
+  expect(abort(first?.index)).toBe("transaction-state");
+  expect(findOpen()).toEqual(second);
+  expect(abort(second?.index)).toBe("appended");
+  expect(findOpen()).toBeUndefined();
+});
