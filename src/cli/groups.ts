@@ -5,6 +5,7 @@ import { CairnError } from "../client/errors.ts";
 import { ownerOf } from "../client/workers/retry-topics.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { applyReset, planReset } from "../terminal/effects/resets.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
@@ -43,21 +44,26 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   if (topic === undefined) throw new CommandError("name a topic with --topic", EXIT.usage);
   const place = placeOf(flags.to, Date.now(), "--to");
   const { partition } = placeFlagsOf(flags);
-  const only = partition === undefined ? {} : { partition };
   const where = partition === undefined ? topic : `${topic}/${partition}`;
   const what = `the group ${name} in ${where} to ${placeText(place)}`;
-  await confirm(`Reset ${what}?`, `this sets ${what}`, flags);
   const group = await withClient(findTarget(flags), {}, async (client) => {
     await printEffects(client);
-    const create = flags.create === true;
+    const plan = await planReset(client, name, topic, place, partition);
     await client
       .group(name)
-      .reset(topic, place, { create, ...only })
+      .describe()
       .catch((error: unknown) => {
         if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
+        if (flags.create === true) return;
         const { code, message, facts } = error;
         throw new CairnError(code, `${message}; to create it, add --create`, { facts });
       });
+    await confirm(
+      `Reset ${what}? It ${plan.effect}.`,
+      `this sets ${what}, which ${plan.effect}`,
+      flags,
+    );
+    await applyReset(client, plan);
     const described = await client.group(name).describe();
     if (place !== "begin") await warnOfRetries(described, topic, place, client.iterateTopics());
     return described;

@@ -36,11 +36,14 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
     ...(flags.group !== undefined && { group: flags.group }),
   };
   const result = await withClient(findTarget(flags), {}, async (client) => {
+    // Letters that arrive while the question is open may name topics that it does not.
+    const { partitions } = await client.describeTopic(name, { signal: stop.signal });
+    const before = partitions.map(({ endOffset }) => endOffset);
     await warnOfReaders(client, flags, async () => {
-      const trial = { ...options, dryRun: true, skipRefused: true };
+      const trial = { ...options, before, dryRun: true, skipRefused: true };
       return Object.keys((await client.replayDeadLetters(name, trial)).replayed);
     });
-    return client.replayDeadLetters(name, options).catch((error) => {
+    return client.replayDeadLetters(name, { ...options, before }).catch((error) => {
       if (stop.signal.aborted)
         throw new CommandError(
           "the replay was interrupted: run it again to continue",

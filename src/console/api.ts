@@ -1,8 +1,7 @@
 // Answers the calls of the console's page. Lists are searched and cut here, so that the browser
 // never gets 10,000 topics.
 
-import type { CairnClient } from "../client/client.ts";
-import { ConsumerGroup } from "../client/groups/group-calls.ts";
+import type { CairnClient, TopicDescription } from "../client/client.ts";
 import { helpersOf } from "../client/groups/group-helpers.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
 import { describeUnfinished } from "../core/base/faults.ts";
@@ -15,13 +14,14 @@ import {
 } from "../core/entries/topics.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
+import { applyReset, planReset } from "../terminal/effects/resets.ts";
 import { placeOf } from "../terminal/notation/place.ts";
 import { lagOf, type Monitor } from "./monitor.ts";
 import { readPage } from "./record-pages.ts";
 import { downloadOf, recordAt } from "./record-reads.ts";
 import { detailsOf } from "./record-text.ts";
 import { optionsOf, textsOf } from "./topic-settings.ts";
-import type { Api, KnownTopic, Listing } from "./view/model.ts";
+import type { Api, KnownTopic, Listing, Replay, Replayed, ReplayPlan } from "./view/model.ts";
 
 const ROWS_MAX = 100;
 const HELD_PARTITIONS_MAX = 5;
@@ -32,17 +32,41 @@ export function apiOf(monitor: Monitor): Api {
   return {
     ...questionsOf(monitor),
     ...changesOf(client),
-    async waiting({ topic, records }) {
-      const isWaiting = records.length === 0 ? () => false : await monitor.waitingIn(topic);
+    async states({ topic, records }) {
+      if (records.length === 0) return {};
+      const lookUp = await monitor.statesIn(topic);
       return Object.fromEntries(
-        records.map((place) => [`${place.partition}/${place.offset}`, isWaiting(place)]),
+        records.map((place) => [`${place.partition}/${place.offset}`, lookUp(place)]),
       );
     },
-    effectsOfDeletion: ({ kind, name }) =>
-      kind === "group" ? helpers.predictGroupDeletion(name) : helpers.predictTopicDeletion(name),
-    effectsOfChange: ({ name, changes }) =>
-      predictConfiguring(client, name, withoutFlags(() => optionsOf(changes)).settings ?? {}),
-    effectsOfReplay: ({ topics }) => predictReplay(client, async () => topics),
+    async effectsOfDeletion({ kind, name }) {
+      if (kind === "topic") return helpers.predictTopicDeletion(name);
+      await checkStopped(client, name);
+      return helpers.predictGroupDeletion(name);
+    },
+    async effectsOfChange({ name, changes }) {
+      const { partitions, settings = {} } = withoutFlags(() => optionsOf(changes));
+      if (partitions !== undefined)
+        checkPartitions(await client.describeTopic(name), partitions, settings);
+      return predictConfiguring(client, name, settings);
+    },
+    async planReplay(request) {
+      const { id, partitions } = await client.describeTopic(request.topic);
+      const before = partitions.map(({ endOffset }) => endOffset);
+      const result = await replay(client, { ...request, before }, true);
+      const warnings = await predictReplay(client, async () => Object.keys(result.replayed));
+      return { ...result, id, before, warnings };
+    },
+    async planReset({ name, topic, partition, to }) {
+      await checkStopped(client, name);
+      return planReset(
+        client,
+        name,
+        topic,
+        withoutFlags(() => placeOf(`${to}`, Date.now())),
+        partition,
+      );
+    },
     access: ({ search }) => accessOf(monitor, search),
   };
 }
@@ -76,9 +100,7 @@ async function accessOf(monitor: Monitor, search: string): ReturnType<Api["acces
 function questionsOf(monitor: Monitor) {
   const { client } = monitor;
   return {
-    members: async () => (await monitor.cluster()).members,
-    findings: async () => (await monitor.cluster()).findings,
-    limits: async () => (await monitor.cluster()).limits,
+    cluster: () => monitor.cluster(),
     throughput: () => monitor.topics().then(() => monitor.throughput),
     async topics({ search }) {
       const { rows, total } = matching(await monitor.topics(), search);
@@ -94,26 +116,7 @@ function questionsOf(monitor: Monitor) {
     },
     groups: async ({ search }) => matching(await monitor.groups(), search),
     deadLetters: () => monitor.groups().then(() => listing(monitor.letters)),
-    async topic({ name }) {
-      const {
-        id,
-        partitions,
-        settings: given,
-      } = await client.describeTopic(name, { unfinished: true });
-      const settings = { ...TOPIC_SETTINGS, ...given };
-      return {
-        name,
-        id,
-        partitions,
-        retryDelayMs: parseRetryTopic(name)?.delayMs ?? null,
-        sizes: monitor.sizesOf(id),
-        recordSizes: monitor.recordSizesOf(id),
-        settings: textsOf(settings, partitions.length),
-        warnings: isUnfinished({ settings })
-          ? [describeUnfinished(name)]
-          : warningsOfSettings(settings, MESSAGE_BYTES_MAX),
-      };
-    },
+    topic: ({ name }) => describeTopic(monitor, name),
     records: (query) => readPage(client, query),
     record: async (place) => detailsOf(await recordAt(client.topic(place.topic), place)),
     download: (request) => downloadOf(client, request),
@@ -135,6 +138,24 @@ function questionsOf(monitor: Monitor) {
       return listing(rows.filter(({ partitions }) => topic === undefined || partitions.total > 0));
     },
   } satisfies Partial<Api>;
+}
+
+async function describeTopic(monitor: Monitor, name: string): ReturnType<Api["topic"]> {
+  const topic = await monitor.client.describeTopic(name, { unfinished: true });
+  const { id, partitions } = topic;
+  const settings = { ...TOPIC_SETTINGS, ...topic.settings };
+  return {
+    name,
+    id,
+    partitions,
+    retryDelayMs: parseRetryTopic(name)?.delayMs ?? null,
+    sizes: monitor.sizesOf(id),
+    recordSizes: monitor.recordSizesOf(id),
+    settings: textsOf(settings, partitions.length),
+    warnings: isUnfinished({ settings })
+      ? [describeUnfinished(name)]
+      : warningsOfSettings(settings, MESSAGE_BYTES_MAX),
+  };
 }
 
 function changesOf(client: CairnClient) {
@@ -162,45 +183,66 @@ function changesOf(client: CairnClient) {
       const place = partition === undefined ? {} : { partition };
       return (await client.topic(topic).append([record], place))[0];
     },
-    replay: ({
-      topic,
-      to,
-      allGroups = false,
-      group = "",
-      allowTopics = [],
-      skipRefused,
-      limit,
-      dryRun,
-    }) =>
-      client.replayDeadLetters(topic, {
-        allGroups,
-        allowTopics,
-        skipRefused,
-        limit,
-        dryRun,
-        ...(to !== "" && { to }),
-        ...(group !== "" && { group }),
-      }),
-    retryLetter: ({ topic, partition, offset, allowTopics = [] }) =>
-      client
-        .retryDeadLetter(topic, { partition, offset, allowTopics })
-        .then((isChanged) => ({ isChanged })),
-    discardLetter: ({ topic, partition, offset }) =>
-      client.discardDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
-    async resetGroup({ name, topic, partition, to }) {
-      const place = withoutFlags(() => placeOf(`${to}`, Date.now()));
-      const only = partition === undefined ? {} : { partition };
+    async replay(request) {
+      await checkSame({ name: request.topic, id: request.id });
+      return replay(client, request, false);
+    },
+    async retryLetter({ topic, id, partition, offset, allowTopics }) {
+      await checkSame({ name: topic, id });
+      return { isChanged: await client.retryDeadLetter(topic, { partition, offset, allowTopics }) };
+    },
+    async discardLetter({ topic, id, partition, offset }) {
+      await checkSame({ name: topic, id });
+      return { isChanged: await client.discardDeadLetter(topic, { partition, offset }) };
+    },
+    async resetGroup(plan) {
+      await checkStopped(client, plan.group);
       const effects: string[] = [];
-      const helpers = helpersOf(client).reportingTo((effect) => effects.push(effect));
-      await new ConsumerGroup(name, helpers.client, helpers).reset(topic, place, {
-        create: false,
-        ...only,
-      });
+      await applyReset(
+        client,
+        plan,
+        helpersOf(client).reportingTo((effect) => effects.push(effect)),
+      );
       return effects;
     },
     deleteGroup: ({ name }) => client.group(name).delete(),
-    abortTransaction: ({ id }) => client.abortTransaction(id),
+    abortTransaction: ({ id, serial }) => client.abortTransaction(id, { serial }),
   } satisfies Partial<Api>;
+}
+
+function replay(
+  client: CairnClient,
+  request: Replay & Pick<ReplayPlan, "before"> & { allowTopics?: readonly string[] },
+  dryRun: boolean,
+): Promise<Replayed> {
+  const { topic, to, group, allGroups, allowTopics = [], skipRefused, limit, before } = request;
+  const options = { allGroups, allowTopics, skipRefused, limit, before, dryRun };
+  return client.replayDeadLetters(topic, {
+    ...options,
+    ...(to !== "" && { to }),
+    ...(group !== "" && { group }),
+  });
+}
+
+// The next two refuse before the question what the cluster would refuse after it.
+
+async function checkStopped(client: CairnClient, group: string): Promise<void> {
+  if ((await client.group(group).describe()).members.length === 0) return;
+  throw new Error(`The group ${group} has members. Stop them first.`);
+}
+
+function checkPartitions(
+  { name, partitions, settings }: TopicDescription,
+  count: number,
+  { cleanup = settings.cleanup ?? "delete" }: TopicDescription["settings"],
+): void {
+  if (count < partitions.length)
+    throw new Error(`A topic never gets fewer partitions, and ${name} has ${partitions.length}.`);
+  const hasRecords = partitions.some(({ startOffset, endOffset }) => startOffset < endOffset);
+  if (count > partitions.length && cleanup !== "delete" && hasRecords)
+    throw new Error(
+      "A compacted topic with records cannot get more partitions. Copy it to a new topic.",
+    );
 }
 
 /** The parsers of the commands begin an error with their flag, which the page does not have. */

@@ -8,12 +8,13 @@ import {
   connect,
   type GroupPosition,
   type OffloadSizes,
+  type ServerStatus,
   type TopicDescription,
 } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
-import { helpersOf, type WaitingTest } from "../client/groups/group-helpers.ts";
+import { helpersOf, type StateLookup } from "../client/groups/group-helpers.ts";
 import { kindOfLag } from "../core/base/dead-letters.ts";
-import { type ClusterFinding, mergeFindings } from "../core/base/problems.ts";
+import { mergeFindings } from "../core/base/problems.ts";
 import { isUnfinished } from "../core/entries/topics.ts";
 import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 import type {
@@ -39,7 +40,7 @@ const MEMBER_TIMEOUT_MS = 2000;
 
 export class Monitor {
   readonly client: CairnClient;
-  readonly cluster = sampled(() => this.#cluster());
+  readonly cluster = sampled(() => this.#cluster(), 0);
   readonly topics = sampled(() => this.#topics());
   readonly groups = sampled(() => this.#groups());
   readonly access = sampled(() => this.client.listAccess());
@@ -48,12 +49,16 @@ export class Monitor {
   letters: readonly LettersRow[] = [];
   lags: ReadonlyMap<string, Series> = new Map();
   readonly #measure = sampled(() => this.#takeSizes(), SIZES_REST_FACTOR);
+  readonly #findMembers = sampled(async () => {
+    this.#members = (await this.client.status()).members;
+  });
+  #members: ServerStatus["members"] = [];
   /** By topic id. */
   #sized: ReadonlyMap<number, TopicDescription> = new Map();
   /** The codes of the findings to leave out. */
   readonly #hidden: readonly string[];
   /** By topic. */
-  readonly #waiting = new Map<string, () => Promise<WaitingTest>>();
+  readonly #waiting = new Map<string, () => Promise<StateLookup>>();
   readonly #options: ConnectOptions;
   readonly #channels = new Map<string, Channel>();
   /** The sums of the end offsets by topic id, at the last sample. */
@@ -79,7 +84,7 @@ export class Monitor {
 
   /** The bytes of a topic's partitions when they were last measured. No page waits for them. */
   sizesOf(topicId: number): readonly (number | null)[] {
-    void this.#measure();
+    this.#measure().catch(() => undefined);
     return this.#sized.get(topicId)?.partitions.map(({ sizeBytes }) => sizeBytes ?? null) ?? [];
   }
 
@@ -94,46 +99,48 @@ export class Monitor {
   }
 
   /** Samples which retries or dead letters of a topic wait. */
-  waitingIn(topic: string): Promise<WaitingTest> {
+  statesIn(topic: string): Promise<StateLookup> {
     if (this.#waiting.size > WAITING_TOPICS_MAX) this.#waiting.clear();
     const sample =
-      this.#waiting.get(topic) ?? sampled(() => helpersOf(this.client).waitingIn(topic));
+      this.#waiting.get(topic) ?? sampled(() => helpersOf(this.client).readStates(topic));
     this.#waiting.set(topic, sample);
     return sample();
   }
 
   async #takeSizes(): Promise<void> {
-    const topics = await this.client.listTopics({ sizes: true, unfinished: true }).catch(() => []);
+    const topics = await this.client.listTopics({ sizes: true, unfinished: true });
     this.#sized = new Map(topics.map((topic) => [topic.id, topic]));
   }
 
+  /** Asks the members that were known last, so that an outage shows without the client's retries. */
   async #cluster(): Promise<ClusterDetails> {
-    const { members, limits } = await this.client.status();
-    const found = members.map((): ClusterFinding[] => []);
-    const rows = members.map(({ name, address }, at) => this.#member(name, address, found[at]));
-    return { members: await Promise.all(rows), limits, findings: mergeFindings(found.flat()) };
-  }
-
-  /** Adds the member's findings to `found`. */
-  async #member(name: string, address: string, found: ClusterFinding[] = []): Promise<MemberRow> {
-    const channel =
-      this.#channels.get(address) ?? new Channel(address, this.#options.credentials ?? null);
-    this.#channels.set(address, channel);
-    const status = await statusCall(undefined)
-      .attempt(channel, MEMBER_TIMEOUT_MS)
-      .catch(() => null);
-    if (status === null)
-      return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
-    const { role, disk, version, kafkaListeners } = status;
+    const finding = this.#findMembers();
+    if (this.#members.length === 0) await finding;
+    else finding.catch(() => undefined);
+    const members = this.#members;
+    const statuses = await Promise.all(members.map(({ address }) => this.#askStatus(address)));
+    const answers = statuses.filter((status) => status !== null);
     // A check that still runs is no problem here: a later status has its result.
     const hidden = [...this.#hidden, "backup-unchecked"];
-    found.push(...status.findings.filter(({ code }) => !hidden.includes(code)));
-    const trouble = [...problemsOfMember(status, [])]
-      .map(({ what, remedy }) => `${what}: ${remedy}`)
-      .join("; ");
-    // A member that does not measure its free space reports 0.
-    const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
-    return { name, address, role, storeBytes, freeBytes, trouble, version, kafkaListeners };
+    const found = answers
+      .flatMap(({ findings }) => findings)
+      .filter(({ code }) => !hidden.includes(code));
+    const problems = answers.flatMap((status) => [...problemsOfMember(status)]);
+    return {
+      members: members.map((member, at) => describeMember(member, statuses[at] ?? null)),
+      findings: mergeFindings([...problems, ...found]),
+      limits: (answers.find(({ role }) => role === "leader") ?? answers[0])?.limits ?? null,
+    };
+  }
+
+  #askStatus(address: string): Promise<ServerStatus | null> {
+    const channel = this.#channels.getOrInsertComputed(
+      address,
+      () => new Channel(address, this.#options.credentials ?? null),
+    );
+    return statusCall(undefined)
+      .attempt(channel, MEMBER_TIMEOUT_MS)
+      .catch(() => null);
   }
 
   async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {
@@ -190,23 +197,40 @@ export function lagOf({ offset, startOffset, endOffset }: GroupPosition): number
   return Math.max(0, endOffset - Math.max(startOffset, offset ?? 0));
 }
 
-function sampled<Result>(
+function describeMember(
+  { name, address }: ServerStatus["members"][number],
+  status: ServerStatus | null,
+): MemberRow {
+  if (status === null)
+    return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
+  const { role, disk, version, kafkaListeners } = status;
+  // The findings have the texts and remedies.
+  const codes = new Set([...problemsOfMember(status)].map(({ code }) => code.replaceAll("-", " ")));
+  // A member that does not measure its free space reports 0.
+  const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
+  const trouble = [...codes].join(", ");
+  return { name, address, role, storeBytes, freeBytes, trouble, version, kafkaListeners };
+}
+
+/** Only a second slow answer in a row makes it ask less: a single one has waited for an outage to end. */
+export function sampled<Result>(
   take: () => Promise<Result>,
   restFactor = REST_FACTOR,
 ): () => Promise<Result> {
   let latest: Promise<Result>;
-  let expiresMs = 0;
+  let [expiresMs, tookMs] = [0, 0];
   return () => {
     const beganMs = performance.now();
     if (beganMs < expiresMs) return latest;
     expiresMs = Infinity;
     latest = take();
-    const keepFor = (ms: number): void => {
-      expiresMs = beganMs + Math.max(SAMPLE_MS, ms);
+    const keep = (ms: number): void => {
+      expiresMs = beganMs + Math.max(SAMPLE_MS, Math.min(ms, tookMs) * restFactor);
+      tookMs = ms;
     };
     latest.then(
-      () => keepFor((performance.now() - beganMs) * restFactor),
-      () => keepFor(0),
+      () => keep(performance.now() - beganMs),
+      () => keep(0),
     );
     return latest;
   };

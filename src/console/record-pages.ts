@@ -3,13 +3,17 @@
 
 import type { CairnClient, PartitionBounds, Topic, TopicDescription } from "../client/client.ts";
 import { startsOfLast } from "../client/reads/last-records.ts";
-import { firstRecord, PAGE_RECORDS, type Run, readBackward, scan } from "./record-reads.ts";
-import { searchFor } from "./record-text.ts";
-import type { RecordPage, RecordQuery, RecordRow } from "./view/model.ts";
+import { parseDate } from "../core/base/encoding/utc.ts";
+import { mapFewAtOnce, mergeByTime, SEARCHED_MAX, type Start } from "./record-merge.ts";
+import { firstRecord, PAGE_RECORDS, type Run, readBackward, readForward } from "./record-reads.ts";
+import { searchFor } from "./record-search.ts";
+import type { RecordPage, RecordQuery } from "./view/model.ts";
 
 /** Merging takes a read for each partition. More partitions are read in one stream. */
 const MERGED_PARTITIONS_MAX = 64;
-const READS_AT_ONCE = 8;
+const UNMERGED = `With more than ${MERGED_PARTITIONS_MAX} partitions, each page is sorted by itself only. Choose a partition to turn pages in order.`;
+
+const NOTHING = { found: [], reachedMs: null, searched: 0, bytes: 0, isCut: false };
 
 interface Partition extends PartitionBounds {
   readonly partition: number;
@@ -31,15 +35,13 @@ export async function readPage(
     from === undefined
       ? await pages.backward(before, search)
       : await pages.forward(await pages.cursorAt(from), search);
-  return { ...rows, note: "" };
+  return { ...rows, note: pages.isMerged ? "" : UNMERGED };
 }
 
 class Pages {
   readonly #client: CairnClient;
   readonly #description: TopicDescription;
   readonly #topic: Topic;
-  /** Undefined if all partitions are chosen. */
-  readonly #only: number | undefined;
   readonly #chosen: readonly Partition[];
 
   constructor(client: CairnClient, description: TopicDescription, only: string | undefined) {
@@ -47,7 +49,6 @@ class Pages {
     this.#client = client;
     this.#description = description;
     this.#topic = client.topic(description.name);
-    this.#only = only === undefined ? undefined : Number(only);
     this.#chosen =
       only === undefined ? all : all.filter(({ partition }) => `${partition}` === only);
     if (this.#chosen.length === 0) {
@@ -69,55 +70,63 @@ class Pages {
   async cursorAt(from: string): Promise<Cursor> {
     if (from === "begin") return this.#chosen.map(({ startOffset }) => startOffset);
     if (!/^\d{4}-\d\d-\d\d/.test(from)) return this.#cursorOf(from);
-    const fromTime = new Date(from);
+    const fromTime = new Date(parseDate(from));
     if (Number.isNaN(fromTime.getTime())) throw new Error(`"${from}" is not a time.`);
-    return this.#forEach(async ({ partition, startOffset, endOffset }) => {
+    return mapFewAtOnce(this.#chosen, async ({ partition, startOffset, endOffset }) => {
       if (startOffset === endOffset) return endOffset;
       return (await firstRecord(this.#topic, { partition, fromTime }))?.offset ?? endOffset;
     });
   }
 
   async forward(from: Cursor, search: string): Promise<Rows> {
-    const starts = this.#description.partitions.map(() => 0);
-    for (const [at, { partition }] of this.#chosen.entries()) starts[partition] = from[at] ?? 0;
-    if (search !== "" || !this.#isMerged) {
-      const found = await scan(this.#topic, this.#only, starts, searchFor(search));
-      return {
-        records: found.rows.toSorted((a, b) => a.timestampMs - b.timestampMs),
-        older: null,
-        next: this.#chosen.map(({ partition }) => found.next[partition]).join(),
-        isAtEnd: !found.isCut,
-        searched: found.searched,
-      };
+    const isWanted = searchFor(search);
+    if (!this.isMerged) {
+      const quota = { recordsMax: SEARCHED_MAX, isWanted };
+      const { found, stops, isCut, searched } = await readForward(
+        this.#topic,
+        undefined,
+        from,
+        quota,
+      );
+      const records = found.map(({ row }) => row).sort((a, b) => a.timestampMs - b.timestampMs);
+      return { records, older: null, next: stops.join(), isAtEnd: !isCut, searched };
     }
-    const runs = await this.#forEach(async ({ partition, endOffset }): Promise<Run> => {
-      if (starts[partition] === endOffset) return { rows: [], stop: endOffset, isCut: false };
-      const { rows, next, isCut } = await scan(this.#topic, partition, starts);
-      return { rows, stop: next[partition] ?? 0, isCut };
-    });
-    const { records, cursor, hasMore } = merged(runs, 1);
+    const { partitions } = this.#description;
+    const read = async ({ partition, offset }: Start, recordsMax: number): Promise<Run> => {
+      const stops = partitions.map(() => offset);
+      if (offset === partitions[partition]?.endOffset) return { ...NOTHING, stops };
+      return readForward(this.#topic, partition, stops, { recordsMax, isWanted });
+    };
+    const { records, cursor, hasMore, searched } = await mergeByTime(this.#startsAt(from), 1, read);
     const hasOlder = this.#chosen.some(({ startOffset }, at) => startOffset < (from[at] ?? 0));
     const older = hasOlder ? from.join() : null;
-    return { records, older, next: cursor.join(), isAtEnd: !hasMore, searched: 0 };
+    return { records, older, next: cursor.join(), isAtEnd: !hasMore, searched };
   }
 
   /** The records before a cursor, or the newest ones. */
   async backward(before: string | undefined, search: string): Promise<Rows> {
     const ends = this.#chosen.map(({ endOffset }) => endOffset);
     if (before === undefined && search !== "") return this.forward(ends, search);
-    if (before === undefined && !this.#isMerged) return this.#newestOfMany();
-    const limits = before === undefined ? ends : this.#cursorOf(before);
-    const runs = await this.#forEach(({ partition, startOffset }, at) =>
-      readBackward(this.#topic, partition, startOffset, limits[at] ?? 0),
+    if (before === undefined && !this.isMerged) return this.#newestOfMany();
+    const starts = this.#startsAt(before === undefined ? ends : this.#cursorOf(before));
+    const isWanted = searchFor(search);
+    const merged = await mergeByTime(starts, -1, ({ partition, offset }, recordsMax) => {
+      const startOffset = this.#description.partitions[partition]?.startOffset ?? 0;
+      return readBackward(this.#topic, { partition, startOffset }, offset, {
+        recordsMax,
+        isWanted,
+      });
+    });
+    // An open transaction may hold back records between the newest row and the end.
+    const next = merged.firstRuns.map(({ found: [newest], stops }) =>
+      newest ? newest.row.offset + 1 : stops.at(-1),
     );
-    const { records, cursor, hasMore } = merged(runs, -1);
     return {
-      records: records.reverse(),
-      older: hasMore ? cursor.join() : null,
-      // An open transaction may hold back records between the newest row and the end.
-      next: runs.map(({ rows: [newest], stop }) => (newest ? newest.offset + 1 : stop)).join(),
-      isAtEnd: limits.join() === ends.join(),
-      searched: 0,
+      records: merged.records.reverse(),
+      older: merged.hasMore ? merged.cursor.join() : null,
+      next: next.join(),
+      isAtEnd: starts.every(({ offset }, at) => offset === ends[at]),
+      searched: merged.searched,
     };
   }
 
@@ -133,50 +142,23 @@ class Pages {
     return { ...page, records: records.slice(-PAGE_RECORDS) };
   }
 
-  get #isMerged(): boolean {
+  get isMerged(): boolean {
     return this.#chosen.length <= MERGED_PARTITIONS_MAX;
   }
 
   /** A link may be older than a trim, or than a partition. */
   #cursorOf(text: string): Cursor {
-    if (!/^\d+(,\d+)*$/.test(text)) throw new Error(`"${text}" is neither an offset nor a time.`);
+    if (!/^\d+(,\d+)*$/.test(text))
+      throw new Error(`"${text}" is neither an offset nor a time such as 2026-01-31T12:00Z.`);
     const offsets = text.split(",").map(Number);
     return this.#chosen.map(({ startOffset, endOffset }, at) =>
       Math.min(endOffset, Math.max(startOffset, offsets[at] ?? 0)),
     );
   }
 
-  async #forEach<Result>(
-    read: (partition: Partition, at: number) => Promise<Result>,
-  ): Promise<Result[]> {
-    const results: Result[] = [];
-    for (let at = 0; at < this.#chosen.length; at += READS_AT_ONCE) {
-      const some = this.#chosen.slice(at, at + READS_AT_ONCE);
-      results.push(...(await Promise.all(some.map((one, nth) => read(one, at + nth)))));
-    }
-    return results;
+  #startsAt(cursor: Cursor): Start[] {
+    return this.#chosen.map(({ partition }, at) => ({ partition, offset: cursor[at] ?? 0 }));
   }
-}
-
-/** Takes the nearest rows by time, until the page is full or a partition must be read further. */
-function merged(runs: readonly Run[], direction: 1 | -1) {
-  const heads = runs.map((run) => ({ run, taken: 0 }));
-  const distanceOf = ({ run, taken }: (typeof heads)[number]) =>
-    direction * (run.rows[taken]?.timestampMs ?? direction * Number.POSITIVE_INFINITY);
-  const records: RecordRow[] = [];
-  while (records.length < PAGE_RECORDS) {
-    const head = heads.reduce((best, one) => (distanceOf(one) < distanceOf(best) ? one : best));
-    const row = head.run.rows[head.taken];
-    if (row === undefined) break;
-    records.push(row);
-    if (++head.taken === head.run.rows.length && head.run.isCut) break;
-  }
-  const cursor = heads.map(({ run, taken }) => {
-    const left = run.rows[taken];
-    return left === undefined ? run.stop : left.offset + (direction === 1 ? 0 : 1);
-  });
-  const hasMore = heads.some(({ run, taken }) => run.isCut || taken < run.rows.length);
-  return { records, cursor, hasMore };
 }
 
 function whyMissing(offset: number, { partition, startOffset, endOffset }: Partition): string {

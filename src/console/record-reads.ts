@@ -3,34 +3,35 @@
 
 import type { CairnClient, Topic, TopicReadOptions, TopicRecord } from "../client/client.ts";
 import { jsonOf } from "../terminal/notation/record-json.ts";
+import type { RecordTest } from "./record-search.ts";
 import { rowOf, sizeOf } from "./record-text.ts";
 import type { Download, RecordPlace, RecordRow } from "./view/model.ts";
 
 export const PAGE_RECORDS = 50;
-const READ_BYTES_MAX = 32 * 1024 * 1024;
-/** A search returns after so many records, and the page asks it to go on. */
-const SEARCHED_MAX = 50_000;
+export const READ_BYTES_MAX: number = 32 * 1024 * 1024;
 /** A backward read returns after so many offsets, which may all be without a record. */
 const BACKWARD_OFFSETS_MAX = 100_000;
 const WINDOW_GROWTH = 8;
 /** Otherwise a read would wait for ever if the cluster stopped. */
 const READ_TIMEOUT_MS = 60_000;
 
-/** The records that follow or precede an offset of one partition. */
-export interface Run {
-  /** The nearest first. */
-  readonly rows: readonly RecordRow[];
-  /** The cursor that continues after all of `rows`. */
-  readonly stop: number;
-  /** The partition may have more records in this direction. */
-  readonly isCut: boolean;
+/** A read ends after so many records, or with a page of wanted ones. */
+export interface Quota {
+  readonly recordsMax: number;
+  readonly isWanted: RecordTest;
 }
 
-export interface Scan {
-  readonly rows: readonly RecordRow[];
-  /** By partition. */
-  readonly next: readonly number[];
+/** The wanted records that follow or precede a cursor. */
+export interface Run {
+  /** The nearest first, each with the number of records that were searched before it. */
+  readonly found: { readonly row: RecordRow; readonly nth: number }[];
+  /** By partition: the cursor that continues after the searched records. */
+  readonly stops: readonly number[];
+  /** The time of the farthest record that was read; null if none was. */
+  readonly reachedMs: number | null;
   readonly searched: number;
+  readonly bytes: number;
+  /** There may be more records in this direction. */
   readonly isCut: boolean;
 }
 
@@ -40,51 +41,59 @@ function read(topic: Topic, options: TopicReadOptions): AsyncGenerator<TopicReco
 }
 
 /** Reads one partition or all in one stream, so the partitions come in any order. */
-export async function scan(
+export async function readForward(
   topic: Topic,
   partition: number | undefined,
   from: readonly number[],
-  isWanted: (record: TopicRecord) => boolean = () => true,
-): Promise<Scan> {
-  const [rows, next]: [RecordRow[], number[]] = [[], [...from]];
+  { recordsMax, isWanted }: Quota,
+): Promise<Run> {
+  const [found, stops]: [Run["found"], number[]] = [[], [...from]];
   let [searched, bytes] = [0, 0];
-  for await (const record of read(topic, { from, ...(partition !== undefined && { partition }) })) {
-    if (rows.length >= PAGE_RECORDS || searched >= SEARCHED_MAX || bytes >= READ_BYTES_MAX)
-      return { rows, next, searched, isCut: true };
+  // One more record tells whether the read was cut. The limit keeps the client from reading ahead.
+  const options = { from, limit: recordsMax + 1, ...(partition !== undefined && { partition }) };
+  for await (const record of read(topic, options)) {
+    if (found.length >= PAGE_RECORDS || searched >= recordsMax || bytes >= READ_BYTES_MAX)
+      return { found, stops, reachedMs: record.timestampMs, searched, bytes, isCut: true };
+    if (isWanted(record)) found.push({ row: rowOf(record), nth: searched });
     searched++;
     bytes += sizeOf(record);
-    next[record.partition] = record.offset + 1;
-    if (isWanted(record)) rows.push(rowOf(record));
+    stops[record.partition] = record.offset + 1;
   }
-  return { rows, next, searched, isCut: false };
+  return { found, stops, reachedMs: null, searched, bytes, isCut: false };
 }
 
 /** Reads ever larger windows before `before`, because offsets do not tell where the records are. */
 export async function readBackward(
   topic: Topic,
-  partition: number,
-  startOffset: number,
+  { partition, startOffset }: { readonly partition: number; readonly startOffset: number },
   before: number,
+  { recordsMax, isWanted }: Quota,
 ): Promise<Run> {
-  const rows: RecordRow[] = [];
+  const found: Run["found"] = [];
   const least = Math.max(startOffset, before - BACKWARD_OFFSETS_MAX);
-  let [end, bytes] = [before, 0];
-  for (let size = 1; end > least && rows.length < PAGE_RECORDS && bytes < READ_BYTES_MAX;) {
+  let [end, searched, bytes] = [before, 0, 0];
+  let reachedMs: number | null = null;
+  const isDone = () =>
+    found.length >= PAGE_RECORDS || searched >= recordsMax || bytes >= READ_BYTES_MAX;
+  for (let size = 1; end > least && !isDone();) {
     const from = Math.max(least, end - size);
-    const window: RecordRow[] = [];
-    for await (const record of read(topic, { partition, from })) {
-      if (record.offset < end) window.push(rowOf(record));
-      if (record.offset >= end - 1) break;
+    const window: Run["found"] = [];
+    let count = 0;
+    for await (const record of read(topic, { partition, from, limit: end - from })) {
+      if (record.offset >= end) break;
+      if (count++ === 0) reachedMs = record.timestampMs;
+      if (isWanted(record)) window.push({ row: rowOf(record), nth: count });
+      bytes += sizeOf(record);
     }
-    for (const row of window.reverse()) {
-      rows.push(row);
-      bytes += row.bytes;
-    }
+    searched += count;
+    for (const { row, nth } of window.reverse()) found.push({ row, nth: searched - nth });
     end = from;
     const affordable = Math.ceil(((READ_BYTES_MAX - bytes) * (before - end)) / bytes);
-    size = Math.min(size * WINDOW_GROWTH, affordable);
+    size = Math.min(size * WINDOW_GROWTH, affordable, count === 0 ? Infinity : recordsMax);
   }
-  return { rows, stop: end, isCut: end > startOffset };
+  const stops: number[] = [];
+  stops[partition] = end;
+  return { found, stops, reachedMs, searched, bytes, isCut: end > startOffset };
 }
 
 export async function firstRecord(

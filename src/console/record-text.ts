@@ -1,4 +1,4 @@
-// Turns the bytes of records into the text that the console displays, and searches that text.
+// Turns the bytes of records into the text that the console displays.
 
 import { isUtf8 } from "node:buffer";
 import type { TopicRecord } from "../client/client.ts";
@@ -41,32 +41,10 @@ export function detailsOf(record: TopicRecord): RecordDetails {
   };
 }
 
-export function sizeOf({ key, value, headers = [] }: TopicRecord): number {
-  const bytes = value.length + (key?.length ?? 0);
-  return headers.reduce((sum, header) => sum + header.name.length + header.value.length, bytes);
-}
-
-/**
- * Finds a text as it is displayed or as it is stored. Case does not matter, nor does the white space
- * that displaying JSON adds or removes. A header is searched as "name: value".
- */
-export function searchFor(text: string): (record: TopicRecord) => boolean {
-  const words = text.match(/[{}[\],:]|[^\s{}[\],:]+/g) ?? [];
-  if (words.length === 0) return () => true;
-  const isMark = (word = "") => /^[{}[\],:]$/.test(word);
-  const parts = words.map((word, at) => {
-    const gap = at === 0 ? "" : isMark(word) || isMark(words[at - 1]) ? "\\s*" : "\\s+";
-    return gap + word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
-  });
-  const pattern = new RegExp(parts.join(""), "i");
-  const mayBeHex = /^(.*:)?\s*[\da-f]+\s*$/is.test(text);
-  const has = (bytes: Uint8Array, label = "") =>
-    pattern.test(label + bufferOf(bytes).toString()) ||
-    (mayBeHex && isBinary(bytes) && pattern.test(label + bufferOf(bytes).toString("hex")));
-  return ({ key, value, isNull, headers = [] }) =>
-    (isNull === true ? pattern.test("null") : has(value)) ||
-    (key !== undefined && has(key)) ||
-    headers.some(({ name, value, isNull }) => has(value, `${name}: ${isNull ? "null" : ""}`));
+export function sizeOf({ key, value, headers }: TopicRecord): number {
+  let bytes = value.length + (key?.length ?? 0);
+  if (headers) for (const header of headers) bytes += header.name.length + header.value.length;
+  return bytes;
 }
 
 function deadFact({ headers }: TopicRecord, fact: string): string | undefined {
@@ -82,11 +60,11 @@ function sourceOf(record: TopicRecord): RecordDetails["source"] {
   return { topic, partition: Number(partition), offset: Number(offset) };
 }
 
-function bufferOf(bytes: Uint8Array): Buffer {
+export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-function isBinary(bytes: Uint8Array): boolean {
+export function isBinary(bytes: Uint8Array): boolean {
   return !isUtf8(bytes) || bufferOf(bytes).includes(0);
 }
 

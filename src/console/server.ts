@@ -16,7 +16,8 @@ import { Monitor } from "./monitor.ts";
 import { CONTENT_POLICY, pageFiles } from "./page.ts";
 import type { Api } from "./view/model.ts";
 
-const BODY_BYTES_MAX = 1024 * 1024;
+/** Holds any record of 1 MiB, although JSON may write a byte as six. */
+const BODY_BYTES_MAX = 8 * 1024 * 1024;
 const REQUEST_MS_MAX = 60_000;
 const NO_TOKEN = "Open the address that Cairn printed, and then this link again.";
 
@@ -88,7 +89,7 @@ async function answer(api: Api, request: IncomingMessage): Promise<Reply> {
   const name = request.url?.replace("/api/", "") as keyof Api;
   if (!Object.hasOwn(api, name)) return refusal(404, "Not found.");
   if (Number(request.headers["content-length"] ?? Infinity) > BODY_BYTES_MAX) {
-    return refusal(413, "The console takes at most 1 MiB. Use `cairn produce`.");
+    return refusal(413, "This is too large for the console. Use `cairn produce`.");
   }
   // The client library checks the arguments.
   const result = await api[name]((await json(request)) as never);

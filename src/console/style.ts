@@ -1,6 +1,19 @@
 // The style sheet of the console's page.
 
-export const STYLE = `
+/** A table that is too narrow for its columns shows each row as a block of titled cells. */
+const CARDS = `
+  &, tbody { display: block; }
+  thead { display: none; }
+  tr { display: flex; flex-wrap: wrap; gap: 2px 14px; padding: 8px 0; border-bottom: 1px solid var(--line); }
+  td { display: flex; gap: 5px; padding: 0; border: 0; }
+  td:has(> div) { flex-direction: column; gap: 0; }
+  td:first-child { flex-basis: 100%; font-weight: 600; }
+  td:empty, td:has(> span:empty) { display: none; }
+  td::before { content: attr(data-title) / ""; color: var(--dim); font-weight: normal; }
+  td > .wrap { min-width: 0; }
+`;
+
+export const STYLE: string = `
 :root {
   color-scheme: light dark;
   --page: light-dark(#f4f5f7, #0f1216);
@@ -36,7 +49,18 @@ section { padding: 14px; background: var(--card); border: 1px solid var(--line);
 table { width: 100%; border-collapse: collapse; }
 th, td { padding: 6px 8px; text-align: left; white-space: nowrap; border-bottom: 1px solid var(--line); }
 th { position: sticky; top: 0; background: var(--card); }
-.wrap { white-space: normal; }
+.wrap { white-space: normal; overflow-wrap: anywhere; }
+td > .wrap { display: block; min-width: 9ch; }
+.across { grid-column: 1 / -1; }
+mark { color: var(--bad); background: color-mix(in srgb, var(--bad) 14%, transparent); border-radius: 3px; }
+[role=alert] ~ .loading, [role=alert] ~ * .loading { display: none; }
+.old ~ * :is(td, td *) { color: var(--dim); font-style: italic; }
+.old ~ .plot, .old ~ * .plot, h2:has(~ .old) > span { opacity: .4; }
+.figures { container-type: inline-size; }
+.figures th { white-space: normal; vertical-align: bottom; }
+@container (width < 600px) { [data-columns=most] table { ${CARDS} } }
+@container (width < 470px) { [data-columns=many] table { ${CARDS} } }
+@container (width < 400px) { [data-columns=few] table:has(button) { ${CARDS} } }
 .number { text-align: right; font-variant-numeric: tabular-nums; }
 .plot { display: grid; overflow: hidden; }
 .plot > * { grid-area: 1 / 1; }
@@ -49,6 +73,7 @@ header h2 { flex: 1; margin: 0; }
 .bar > span, output { padding: 7px 0; }
 output:empty { display: none; }
 label { display: grid; }
+select { max-width: 100%; }
 label.check { display: flex; gap: 6px; align-items: center; padding: 7px 0; }
 .wide, .bar > [type=search] { flex: 1 180px; }
 .full { flex-basis: 100%; }
@@ -63,8 +88,9 @@ input, select, button, textarea {
 textarea { resize: vertical; }
 :not(.fields) > label > [type=number] { width: 110px; }
 button { cursor: pointer; }
-button:disabled { opacity: .5; cursor: default; }
+button[aria-disabled=true] { opacity: .5; cursor: default; }
 td output { padding: 3px 0; }
+output { overflow-wrap: anywhere; }
 td button, header button { height: 26px; padding: 0 8px; }
 [type=submit], [aria-pressed=true] { color: var(--accent); border-color: var(--accent); }
 [aria-pressed=true] { background: color-mix(in srgb, var(--accent) 14%, var(--card)); }
@@ -89,7 +115,7 @@ button.danger { color: var(--bad); }
 .record button::after { content: " \\25b8" / ""; }
 .record.open button::after { content: " \\25be" / ""; }
 .details > td { padding: 4px 12px 12px; white-space: normal; }
-.parts { display: flex; flex-wrap: wrap; gap: 8px 20px; margin-bottom: 10px; align-items: start; }
+.parts { display: flex; flex-wrap: wrap; gap: 8px 20px; margin-top: 10px; align-items: start; }
 .parts > * { flex: 1 340px; margin: 0; max-height: 50vh; overflow: auto; }
 .parts > pre { padding: 10px; background: var(--card); border: 1px solid var(--line); border-radius: 6px; }
 pre, dd { margin: 0; white-space: pre-wrap; overflow-wrap: anywhere; }

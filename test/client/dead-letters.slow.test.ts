@@ -413,3 +413,14 @@ test("many creations of one missing topic are one request", async () => {
   // A slow node may cause retries.
   expect(sent.mock.calls.filter(([path]) => path.endsWith("CreateTopic")).length).toBeLessThan(10);
 });
+
+test("a replay with `before` leaves later letters waiting, also those of a later partition", async () => {
+  await client.topic(dead).append([letter(0), letter(1), letter(2)], { partition: 0 });
+  await client.topic(dead).append([letter(3)], { partition: 1 });
+  expect((await client.replayDeadLetters(dead, { ...ALL, before: [2] })).replayed).toEqual({
+    [jobs]: 2,
+  });
+  await expect(client.replayDeadLetters(dead, { before: [-1] })).rejects.toThrow("before");
+  await client.replayDeadLetters(dead, { ...ALL, before: [9, 9] });
+  expect(await values(jobs)).toEqual(["0", "1", "2", "3"]);
+});

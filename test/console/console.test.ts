@@ -7,6 +7,7 @@ import type {
   RecordDetails,
   RecordPage,
   RecordQuery,
+  ResetPlan,
   TopicDetails,
 } from "../../src/console/view/model.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
@@ -83,6 +84,47 @@ test("pages have each record once, in the order of time, in both directions", as
   expect(valuesOf(await pageOf("orders", { from: "begin", search: "k177" }))).toEqual(["v177"]);
 });
 
+test("a search has its matches in the order of time, in both directions, and counts each record once", async () => {
+  await cluster.client.createTopic("skewed", { partitions: 12 });
+  // Partition 0 has most records and few matches, so the others must wait for its search.
+  const records = Array.from({ length: 6000 }, (_, nth) => ({
+    partition: nth % 10 === 0 ? 1 + ((nth / 10) % 11) : 0,
+    value: nth % 50 === 0 || nth % 1001 === 0 ? `hit ${nth}` : "miss",
+    createdMs: 1000 + nth,
+  }));
+  for (const [partition, own = []] of Map.groupBy(records, ({ partition }) => partition))
+    await cluster.client.topic("skewed").append(
+      own.map(({ partition: _, ...rest }) => rest),
+      { partition },
+    );
+  const hits = records.map(({ value }) => value).filter((value) => value !== "miss");
+  const forwards = [await pageOf("skewed", { from: "begin", search: "hit" })];
+  for (let page = forwards[0] as RecordPage; !page.isAtEnd; forwards.push(page))
+    page = await pageOf("skewed", { from: page.next, search: "hit" });
+  const backwards: RecordPage[] = [];
+  for (
+    let before = forwards.at(-1)?.next ?? null;
+    before !== null;
+    before = backwards[0]?.older ?? null
+  )
+    backwards.unshift(await pageOf("skewed", { before, search: "hit" }));
+  for (const pages of [forwards, backwards]) {
+    expect(pages.flatMap(valuesOf)).toEqual(hits);
+    expect(pages.reduce((sum, { searched }) => sum + searched, 0)).toBe(records.length);
+  }
+  const older = await pageOf("skewed", { before: forwards[1]?.older ?? "", search: "hit" });
+  expect(valuesOf(older)).toEqual(hits.slice(0, 50));
+});
+
+test("a record of 1 MiB is stored, however much its JSON grows", async () => {
+  await cluster.client.createTopic("large");
+  const value = '"\u0001'.repeat(512 * 1024);
+  await call("append", { topic: "large", key: "", value, headers: [] });
+  expect(
+    (await cluster.client.topic("large").read({ limit: 1 }).next()).value?.text() === value,
+  ).toBe(true);
+});
+
 test("a topic with many partitions has each record on one page", async () => {
   await cluster.client.createTopic("wide", { partitions: 70 });
   const values = Array.from({ length: 120 }, (_, nth) => `v${nth}`);
@@ -91,6 +133,7 @@ test("a topic with many partitions has each record on one page", async () => {
   const { forwards, backwards } = await bothWays("wide");
   expect(forwards.flat().sort()).toEqual(values.toSorted());
   expect(backwards.flat().at(-1)).toBe("v119");
+  expect((await pageOf("wide", {})).note).toContain("sorted by itself only");
 });
 
 test("a link leads to its offset or time, or says why no record is there", async () => {
@@ -117,6 +160,7 @@ test("a link leads to its offset or time, or says why no record is there", async
   );
   await expect(pageOf("gaps", { partition: "1" })).rejects.toThrow("no partition 1");
   await expect(pageOf("gaps", { from: "noon" })).rejects.toThrow("neither an offset nor a time");
+  await expect(pageOf("gaps", { from: "2027-02-31T00:00Z" })).rejects.toThrow("not a time");
   await expect(pageOf("orders", { offset: "1" })).rejects.toThrow("Choose a partition");
 });
 
@@ -145,6 +189,8 @@ test("a search finds text as it is displayed", async () => {
       { value: Uint8Array.of(0xff, 0xc0, 0xde) },
       { value: "not able", headers: [{ name: "trace", value: "abc" }] },
       { value: "notable axb" },
+      { value: String.raw`{"name": "Ren\u00e9 \ud83d\ude00", "path": "x\/y", "not": "\\u00fc"}` },
+      { key: "evil\u202eKEY", value: "" },
     ]);
   const offsets = {
     '"n": 49990': [0],
@@ -156,6 +202,14 @@ test("a search finds text as it is displayed", async () => {
     "trace: abc": [2],
     "not able": [2],
     "(": [],
+    RENÉ: [4],
+    "René 😀": [4],
+    "Ren\\u00e9": [4],
+    u00e9: [4],
+    "x/y": [4],
+    ü: [0],
+    "evil\\u202ekey": [5],
+    TRACE: [2],
   };
   for (const [search, wanted] of Object.entries(offsets)) {
     const { records } = await pageOf("found", { from: "begin", search });
@@ -174,6 +228,11 @@ test("topics and partitions have their size on disk", async () => {
     sizes: [0, size],
     recordSizes: [0, size],
   });
+  await cluster.client.topic("sized").append([{ value: "x".repeat(50_000) }], { partition: 1 });
+  await cluster.client.topic("sized").trim(1, { partition: 1 });
+  await expect
+    .poll(() => call("topic", { name: "sized" }), { timeout: 30_000 })
+    .toMatchObject({ sizes: [0, expect.closeTo(100_000, -3)], recordSizes: [0, size] });
 });
 
 test("a binary value shows the text within it", async () => {
@@ -232,6 +291,11 @@ test("a change leaves other settings alone, and never reaches a new topic of the
   await expect(configure({ retention: "7" })).rejects.toThrow(/^Expected a time/);
   await expect(configure({ retention: "" })).rejects.toThrow(/^Expected a time/);
   await expect(configure({ partitions: "1" })).rejects.toThrow("partitions");
+  const predict = (changes: object) => call("effectsOfChange", { name, id, changes });
+  await expect(predict({ partitions: "1" })).rejects.toThrow("never gets fewer");
+  await client.topic(name).append([{ key: "k", value: "v" }]);
+  await expect(predict({ partitions: "3", cleanup: "compact" })).rejects.toThrow("compacted");
+  expect(await predict({ partitions: "3" })).toEqual([]);
 
   await client.deleteTopic(name);
   await client.createTopic(name);
@@ -245,16 +309,36 @@ test("a reset changes one partition, within its offsets, and only of a group wit
   await client.createTopic("jobs", { partitions: 2 });
   await client.topic("jobs").append([{ value: "a" }, { value: "b" }], { partition: 1 });
   const group = client.group("runners");
-  const reset = (partition: number, to: string) =>
-    call("resetGroup", { name: group.name, topic: "jobs", partition, to });
+  const plan = (partition: number, to: string) =>
+    call<ResetPlan>("planReset", { name: group.name, topic: "jobs", partition, to });
+  const reset = async (partition: number, to: string) =>
+    call("resetGroup", await plan(partition, to));
   await expect(reset(1, "1")).rejects.toThrow("runners");
   await group.commit("jobs", [undefined, 0]);
   await reset(1, "1");
   await expect(reset(1, "3")).rejects.toThrow("ends at 2");
   await expect(reset(2, "end")).rejects.toThrow("no partition 2");
+  await expect(reset(1, "2027-02-31")).rejects.toThrow("Expected an offset");
+  await expect(reset(1, "2999-01-01")).rejects.toThrow("future");
   expect(await group.committed("jobs")).toEqual([undefined, 1]);
+
+  const [toEnd, toBegin] = [await plan(1, "end"), await plan(1, "begin")];
+  expect([toEnd.effect, toBegin.effect]).toEqual([
+    "skips up to 1 record, and repeats no records",
+    "skips no records, and repeats up to 1 record",
+  ]);
+  await client.topic("jobs").append([{ value: "c" }], { partition: 1 });
+  await call("resetGroup", toEnd);
+  await expect(call("resetGroup", toBegin)).rejects.toThrow("changed meanwhile");
+  expect(await group.committed("jobs")).toEqual([undefined, 2]);
   for await (const _ of group.consume(["jobs"])) {
     await expect(reset(1, "begin")).rejects.toThrow("member");
+    expect(await call("effectsOfDeletion", { kind: "topic", name: "jobs" })).toEqual([
+      "running groups read jobs: runners",
+    ]);
+    await expect(call("effectsOfDeletion", { kind: "group", name: group.name })).rejects.toThrow(
+      "member",
+    );
     await expect(call("deleteGroup", { name: group.name })).rejects.toThrow("member");
     break;
   }

@@ -6,12 +6,17 @@ import { PROGRESS_SUFFIX } from "../../core/base/dead-letters.ts";
 import type { RecordInput } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
 import type { GroupClient } from "../groups/remote-group.ts";
+import { headerTexts } from "../reads/reader.ts";
 
 export interface Place {
   readonly partition: number;
   readonly offset: number;
 }
 
+/** What was done with a single letter. */
+export type Outcome = "replayed" | "discarded";
+
+const OUTCOME_HEADER = "cairn-outcome";
 const TOMBSTONES_MAX = 1000;
 /** So many offsets may be the gap of a restore. Reading tells, if fewer letters than this wait. */
 const GAP_OFFSETS_MIN = 1000;
@@ -27,6 +32,7 @@ export class LetterProgress {
   readonly #until: { readonly signal?: AbortSignal };
   /** The offset after the letters that a key stands for. */
   readonly #values = new Map<string, number>();
+  readonly #outcomes = new Map<string, Outcome>();
 
   constructor(
     client: GroupClient,
@@ -72,8 +78,12 @@ export class LetterProgress {
     const topic = this.#client.topics.get(this.name);
     const place = { partition: 0, ...this.#until };
     const end = await topic.checkTail(place);
-    for await (const record of topic.read({ ...place, from: this.end, ifTrimmed: "earliest" }))
-      this.apply([{ key: Buffer.from(record.key ?? []).toString(), value: record.text() }]);
+    for await (const record of topic.read({ ...place, from: this.end, ifTrimmed: "earliest" })) {
+      const key = Buffer.from(record.key ?? []).toString();
+      this.apply([{ key, value: record.text() }]);
+      const outcome = headerTexts(record)[OUTCOME_HEADER];
+      if (outcome === "replayed" || outcome === "discarded") this.#outcomes.set(key, outcome);
+    }
     this.end = end;
   }
 
@@ -97,11 +107,16 @@ export class LetterProgress {
     return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
   }
 
+  /** Known for a letter that was retried or discarded by itself, until its key is deleted and compacted. */
+  findOutcome({ partition, offset }: Place): Outcome | undefined {
+    return this.#outcomes.get(this.keyOf(partition, offset));
+  }
+
   /**
    * The records that settle these letters of one partition, or all up to the last of them. They delete
    * the keys that are obsolete then.
    */
-  changesFor(places: readonly Place[], isSingly: boolean): RecordInput[] {
+  changesFor(places: readonly Place[], isSingly: boolean, outcome?: Outcome): RecordInput[] {
     const last = places.at(-1) as Place;
     const { partition } = last;
     const first = isSingly ? this.#firstOf(partition) : last.offset + 1;
@@ -110,6 +125,7 @@ export class LetterProgress {
       ...(isSingly ? places : [last]).map(({ offset }) => ({
         key: this.keyOf(partition, isSingly ? offset : undefined),
         value: `${offset + 1}`,
+        ...(outcome && { headers: [{ name: OUTCOME_HEADER, value: outcome }] }),
       })),
       ...obsolete
         .slice(0, TOMBSTONES_MAX)

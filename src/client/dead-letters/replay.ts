@@ -62,6 +62,11 @@ export interface ReplayOptions {
    */
   readonly limit?: number | undefined;
   /**
+   * Replay only the letters before these offsets, one for each partition. Give a dry run and its replay
+   * the same, so that letters which arrive between them keep waiting. Default: the present ends.
+   */
+  readonly before?: readonly number[] | undefined;
+  /**
    * Only count, and change nothing. It also counts topics that `allowTopics` lacks. Default false.
    */
   readonly dryRun?: boolean;
@@ -109,7 +114,16 @@ interface Letter {
 }
 
 const OPTIONS = {
-  replayDeadLetters: ["allGroups", "to", "group", "allowTopics", "skipRefused", "limit", "dryRun"],
+  replayDeadLetters: [
+    "allGroups",
+    "to",
+    "group",
+    "allowTopics",
+    "skipRefused",
+    "limit",
+    "before",
+    "dryRun",
+  ],
   retryDeadLetter: ["offset", "partition", "allGroups", "to", "group", "allowTopics"],
   discardDeadLetter: ["offset", "partition"],
 } as const;
@@ -148,6 +162,7 @@ export class Replay {
   #hasAccessControl: boolean | undefined;
   readonly #skipsRefused: boolean;
   readonly #limit: number;
+  readonly #before: readonly number[] | undefined;
   /** How many letters count against the limit. */
   #tried = 0;
   readonly #isDry: boolean;
@@ -190,6 +205,9 @@ export class Replay {
     this.#skipsRefused = flag(`${call}: skipRefused`, given.skipRefused, false);
     this.#limit = maybeCount(`${call}: limit`, given.limit) ?? Infinity;
     if (this.#limit < 1) throw wrong(`${call}: limit`, "1 or more", given.limit);
+    if (given.before !== undefined && !Array.isArray(given.before))
+      throw wrong(`${call}: before`, "a list of offsets", given.before);
+    this.#before = given.before?.map((offset) => count(`${call}: before`, offset));
     this.#isDry = flag(`${call}: dryRun`, given.dryRun, false);
     this.#until = given.signal === undefined ? {} : { signal: given.signal };
   }
@@ -202,7 +220,8 @@ export class Replay {
     try {
       for (const [partition, { startOffset, endOffset }] of partitions.entries()) {
         this.#warnOfMissed(partition, startOffset);
-        while (!(await this.#replayPartition(partition, endOffset))) await this.#progress.read();
+        const end = Math.min(endOffset, this.#before ? (this.#before[partition] ?? 0) : Infinity);
+        while (!(await this.#replayPartition(partition, end))) await this.#progress.read();
       }
     } catch (error) {
       if (!this.#isDry && REFUSALS.has((error as CairnError).code))
@@ -492,7 +511,12 @@ export class Replay {
     const isDefault = letters[0]?.topic === DEFAULT_TOPIC;
     if (isDefault) for (const { record } of letters) await this.#appendToDefault(record, isSingle);
     const hasLeft = settled.some(({ partition }) => this.#left.has(partition));
-    const changes = progress.changesFor(settled, isSingle || hasLeft);
+    const outcome = letters.length > 0 ? "replayed" : "discarded";
+    const changes = progress.changesFor(
+      settled,
+      isSingle || hasLeft,
+      isSingle ? outcome : undefined,
+    );
     const condition = { partition: 0, expectedEndOffset: progress.end };
     const mebibytes = letters.reduce((sum, { record }) => sum + record.value.length, 0) >> 20;
     const timeoutMs = TIMEOUT_MS + 1000 * mebibytes;

@@ -273,31 +273,9 @@ export class ConsumerGroup {
     if (create !== undefined && typeof create !== "boolean")
       throw wrong("reset: create", "a boolean", create);
     const name = topicName("reset: topic", topic);
-    const place = typeof to === "number" ? maybeCount("reset: to", to) : to;
-    if (typeof to !== "number" && !(to instanceof Date))
-      oneOf("reset: to", ["earliest", "latest", "begin", "end"], to);
-    const { topics } = await this.#client.call(listTopicsCall(name, signal));
-    const partitions = topics[0]?.partitions ?? [];
-    if (only !== undefined && only >= partitions.length)
-      throw unknownPartition(name, only, partitions.length);
-    const offsets = await Promise.all(
-      partitions.map(async ({ startOffset, endOffset }, partition) => {
-        if (only !== undefined && only !== partition) return undefined;
-        let offset = typeof place === "number" ? place : startOffset;
-        if (offset < startOffset || offset > endOffset) {
-          const why = `${name}/${partition} begins at ${startOffset} and ends at ${endOffset}`;
-          throw beyondEnd(offset, { startOffset, endOffset }, `cannot reset to ${offset}: ${why}`);
-        }
-        if (place === "latest" || place === "end") offset = endOffset;
-        else if (place instanceof Date) {
-          const from = { kind: "timestamp", timestampMs: place.getTime() } as const;
-          const target = name === DEFAULT_TOPIC ? undefined : { name, partition };
-          const call = readBatchCall(from, "linearizable", signal, target);
-          offset = (await this.#client.call(call)).batches[0]?.offset ?? endOffset;
-        }
-        return offset;
-      }),
-    );
+    if (typeof to === "number") maybeCount("reset: to", to);
+    else if (!(to instanceof Date)) oneOf("reset: to", ["earliest", "latest", "begin", "end"], to);
+    const offsets = await findOffsets(this.#client, name, to, only, signal);
     if (create !== true) await this.#client.call(listGroupsCall(this.name, null, signal));
     await this.#helpers.reset(this.name, name, offsets, signal);
   }
@@ -343,6 +321,38 @@ export class ConsumerGroup {
     const { signal } = callOptions("delete", options);
     await this.#helpers.deleteGroup(this.name, signal);
   }
+}
+
+/** The offset of a place in each partition, or in the `only` one. */
+export async function findOffsets(
+  client: GroupClient,
+  name: string,
+  place: Parameters<ConsumerGroup["reset"]>[1],
+  only: number | undefined,
+  signal?: AbortSignal,
+): Promise<(number | undefined)[]> {
+  const { topics } = await client.call(listTopicsCall(name, signal));
+  const partitions = topics[0]?.partitions ?? [];
+  if (only !== undefined && only >= partitions.length)
+    throw unknownPartition(name, only, partitions.length);
+  return Promise.all(
+    partitions.map(async ({ startOffset, endOffset }, partition) => {
+      if (only !== undefined && only !== partition) return undefined;
+      let offset = typeof place === "number" ? place : startOffset;
+      if (offset < startOffset || offset > endOffset) {
+        const why = `${name}/${partition} begins at ${startOffset} and ends at ${endOffset}`;
+        throw beyondEnd(offset, { startOffset, endOffset }, `cannot reset to ${offset}: ${why}`);
+      }
+      if (place === "latest" || place === "end") offset = endOffset;
+      else if (place instanceof Date) {
+        const from = { kind: "timestamp", timestampMs: place.getTime() } as const;
+        const target = name === DEFAULT_TOPIC ? undefined : { name, partition };
+        const call = readBatchCall(from, "linearizable", signal, target);
+        offset = (await client.call(call)).batches[0]?.offset ?? endOffset;
+      }
+      return offset;
+    }),
+  );
 }
 
 /** Ends a worker's member if the client is closed before the worker has ended. */

@@ -10,7 +10,7 @@ import { within } from "../abort-signals.ts";
 import { type Call, callOf } from "../calls.ts";
 import { updateCount } from "../dead-letters/letter-count.ts";
 import { originOf } from "../dead-letters/letter-headers.ts";
-import { LetterProgress, type Place } from "../dead-letters/letter-progress.ts";
+import { LetterProgress, type Outcome, type Place } from "../dead-letters/letter-progress.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { emitProcessWarning } from "../process-warning.ts";
 import type { Removal, TopicRecord } from "../topics.ts";
@@ -26,7 +26,8 @@ import {
 type Until = { readonly signal?: AbortSignal };
 /** Returns the offset before which a change affects a partition. */
 type EndOf = (partition: number) => number;
-export type WaitingTest = (place: Place) => boolean;
+/** "settled": it waits no more, and nothing else is known. */
+export type StateLookup = (place: Place) => "waiting" | "settled" | Outcome;
 
 interface RemovalPlan {
   readonly effects: readonly string[];
@@ -42,6 +43,7 @@ const PLAN_MS = 5000;
 const COUNTED_RECORDS_MAX = 10_000;
 const COUNTED_BYTES_MAX = 16 * 1024 * 1024;
 const DENIED_MAX = 10_000;
+const NAMES_MAX = 5;
 
 const byOwner = new WeakMap<object, GroupHelpers>();
 
@@ -67,14 +69,15 @@ export class GroupHelpers {
     return Object.assign(new GroupHelpers(this.client), { warn });
   }
 
-  /** Returns which records wait in a retry topic or a topic of dead letters. */
-  async waitingIn(topic: string): Promise<WaitingTest> {
+  /** Returns what has become of the records of a retry topic or a topic of dead letters. */
+  async readStates(topic: string): Promise<StateLookup> {
     if (parseRetryTopic(topic) !== null) {
       const next = offsetsIn((await this.#ownerOf(topic, {}))?.offsets ?? [], topic);
-      return ({ partition, offset }) => offset >= (next[partition] ?? 0);
+      return ({ partition, offset }) => (offset >= (next[partition] ?? 0) ? "waiting" : "settled");
     }
     const progress = await this.#progressOf(topic, {});
-    return (place) => progress.isWaiting(place);
+    return (place) =>
+      progress.isWaiting(place) ? "waiting" : (progress.findOutcome(place) ?? "settled");
   }
 
   // ---- groups ----
@@ -180,10 +183,49 @@ export class GroupHelpers {
     const counter = await orElse(findGroup(this.client, waitingGroupOf(topic)), undefined);
     return [
       ...effects,
+      ...(await orElse(this.#describeUsers(topic), [])),
       ...(await this.#describeRetries(retries, fate, {})),
       ...leftBehind([...retries, ...all.filter((name) => name === topic + PROGRESS_SUFFIX)]),
       ...(counter === undefined ? [] : [`this leaves the group ${counter.name}`]),
     ];
+  }
+
+  /** Names the running groups that read a topic, and the topics in which its dead letters wait. */
+  async #describeUsers(source: string): Promise<string[]> {
+    const [readers, effects]: [string[], string[]] = [[], []];
+    for await (const page of listGroupPages(this.client, "", undefined)) {
+      for (const { name, members, topics } of page) {
+        if (members.some((member) => member.topics.includes(source))) readers.push(name);
+        const dead = topics.find((topic) => topic !== source && waitingGroupOf(topic) === name);
+        if (dead !== undefined && (await orElse(this.#holdsLettersFrom(source, dead), false)))
+          effects.push(`dead letters of ${source} wait in ${dead}; a replay needs their source`);
+      }
+    }
+    if (readers.length === 0) return effects;
+    const more = readers.length > NAMES_MAX ? ` and ${readers.length - NAMES_MAX} more` : "";
+    return [
+      `running groups read ${source}: ${readers.slice(0, NAMES_MAX).join(", ")}${more}`,
+      ...effects,
+    ];
+  }
+
+  /** Looks at as many waiting letters as a count does. */
+  async #holdsLettersFrom(source: string, dead: string): Promise<boolean> {
+    const progress = await this.#progressOf(dead, {});
+    const from = progress.letters.partitions.map((_, partition) => progress.nextOf(partition));
+    const options = {
+      from,
+      limit: COUNTED_RECORDS_MAX,
+      ifTrimmed: "earliest",
+      ifHeld: "end",
+    } as const;
+    let bytes = 0;
+    for await (const record of this.client.topics.get(dead).read(options)) {
+      if (progress.isWaiting(record) && originOf(record)?.topic === source) return true;
+      bytes += record.value.length;
+      if (bytes >= COUNTED_BYTES_MAX) break;
+    }
+    return false;
   }
 
   /** Names the retries of all groups that outlast a trim of their source. */

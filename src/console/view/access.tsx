@@ -3,8 +3,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 
-import { usePolled } from "./calls.ts";
-import { Problem, Search, Table } from "./widgets.tsx";
+import { usePolled } from "./polling.tsx";
+import { Name, Search, Table } from "./widgets.tsx";
 
 const NOTES = {
   off: "The log has no users or rules until you run: cairn access enable",
@@ -15,12 +15,11 @@ const NOTES = {
 
 export function Access(): VNode {
   const [search, setSearch] = useState("");
-  const [access, problem] = usePolled("access", { search });
-  if (access === null && problem !== "") return <Problem text={problem} />;
+  const [access, notice] = usePolled("access", { search });
   return (
     <>
       <Search label="Search users and rules" text={search} onSearch={setSearch} />
-      <Problem text={problem} />
+      {notice}
       <p class={access?.mode === "suspended" ? "bad" : "dim"}>{access && NOTES[access.mode]}</p>
       <div class="columns">
         <section>
@@ -28,7 +27,10 @@ export function Access(): VNode {
           <Table
             rows={access?.users.rows}
             total={access?.users.total}
-            columns={{ Name: ({ name }) => name, "Password in": ({ place }) => place }}
+            columns={{
+              Name: ({ name }) => <Name text={name} />,
+              "Password in": ({ place }) => place,
+            }}
           />
         </section>
         <section>
@@ -37,13 +39,13 @@ export function Access(): VNode {
             rows={access?.rules.rows}
             total={access?.rules.total}
             columns={{
-              Subject: ({ subject }) => subject,
+              Subject: ({ subject }) => <Name text={subject} />,
               Effect: ({ permission }) => (
                 <span class={permission === "deny" ? "bad" : "good"}>{permission}</span>
               ),
               Operation: ({ operation }) => operation,
-              Resource: ({ object }) => <span class="wrap">{object}</span>,
-              Host: ({ host }) => host,
+              Resource: ({ object }) => <Name text={object} />,
+              Host: ({ host }) => <Name text={host} />,
             }}
           />
         </section>

@@ -7,17 +7,18 @@ import { takeToken } from "./calls.ts";
 import { Cluster } from "./cluster.tsx";
 import { Group } from "./group.tsx";
 import { routeOf } from "./links.ts";
+import { dialogText, Text } from "./text.tsx";
 import { Topic } from "./topic.tsx";
 
 function show(): void {
   takeToken();
   const { screen, name, query } = routeOf(location.hash);
   const isAccess = location.hash === "#/access";
-  document.title = name === "" ? "Cairn" : `${name} · Cairn`;
+  document.title = name === "" ? "Cairn" : `${dialogText(name)} · Cairn`;
   const page = (
     <main key={`${screen}/${name}`}>
       <h1>
-        <a href="#/">Cairn</a> {name !== "" && `/ ${screen} / ${name}`}
+        <a href="#/">Cairn</a> {name !== "" && <Text text={`/ ${screen} / ${name}`} />}
         {isAccess && "/ users and rules"}
       </h1>
       {name === "" && (isAccess ? <Access /> : <Cluster />)}

@@ -1,15 +1,17 @@
-// Calls the console's server, once or repeatedly.
-
-import { useEffect, useState } from "preact/hooks";
+// Calls the console's server.
 
 import type { Api } from "./model.ts";
 
-type Request<Name extends keyof Api> = Parameters<Api[Name]>[0];
-type Answer<Name extends keyof Api> = Awaited<ReturnType<Api[Name]>>;
+export type Request<Name extends keyof Api> = Parameters<Api[Name]>[0];
+export type Answer<Name extends keyof Api> = Awaited<ReturnType<Api[Name]>>;
 
 export const REFRESH_MS = 1000;
 /** How long the browser has to begin saving a download. */
 const SAVE_MS = 60_000;
+const DOUBLE_CLICK_MS = 1000;
+
+/** The last call of `callOnce` that has succeeded. */
+let last: { readonly key: string; readonly untilMs: number; readonly answer: unknown } | undefined;
 
 /** Moves the token from the address into this origin's storage, so that links do not give it away. */
 export function takeToken(): void {
@@ -25,6 +27,17 @@ export async function call<Name extends Exclude<keyof Api, "download">>(
   request: Request<Name>,
 ): Promise<Answer<Name>> {
   return (await post(name, request)).json();
+}
+
+/** For a change without a question. The second click of a double click gets the answer of the first. */
+export async function callOnce<Name extends "append" | "createTopic">(
+  name: Name,
+  request: Request<Name>,
+): Promise<Answer<Name>> {
+  const key = JSON.stringify([name, request]);
+  if (last?.key !== key || performance.now() > last.untilMs)
+    last = { key, answer: await call(name, request), untilMs: performance.now() + DOUBLE_CLICK_MS };
+  return last.answer as Answer<Name>;
 }
 
 export async function download(fileName: string, request: Request<"download">): Promise<void> {
@@ -57,28 +70,4 @@ async function post(name: keyof Api, request: object): Promise<Response> {
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-/** The latest answer, and the error of the latest call if it has failed. */
-export function usePolled<Name extends Exclude<keyof Api, "download">>(
-  name: Name,
-  request: Request<Name>,
-): [Answer<Name> | null, string] {
-  const [state, setState] = useState<[Answer<Name> | null, string]>([null, ""]);
-  useEffect(() => {
-    let isShown = true;
-    void (async () => {
-      for (; isShown; await pause(REFRESH_MS)) {
-        if (document.hidden) continue;
-        await call(name, request).then(
-          (answer) => isShown && setState([answer, ""]),
-          (error: Error) => isShown && setState(([last]) => [last, error.message]),
-        );
-      }
-    })();
-    return () => {
-      isShown = false;
-    };
-  }, [name, JSON.stringify(request)]);
-  return state;
 }

@@ -3,29 +3,43 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 
-import { call, usePolled } from "./calls.ts";
+import { callOnce } from "./calls.ts";
 import { WaitingLetters } from "./dead-letters.tsx";
-import type { GroupRow, MemberRow, SizedTopicRow } from "./model.ts";
+import type { ClusterDetails, GroupRow, MemberRow, SizedTopicRow } from "./model.ts";
 import { Plot } from "./plot.tsx";
+import { usePolled } from "./polling.tsx";
+import { Text } from "./text.tsx";
 import { Transactions } from "./transactions.tsx";
-import { type Fields, Form, Link, numberOf, Problem, Search, Size, Table } from "./widgets.tsx";
+import {
+  type Fields,
+  Form,
+  Link,
+  Name,
+  numberOf,
+  Problem,
+  Search,
+  Size,
+  Table,
+} from "./widgets.tsx";
 
 /** From this share on, a limit is shown in red, as by `cairn status`. */
 const NEARLY_FULL = 0.8;
 
 export function Cluster(): VNode {
-  const [members, problem] = usePolled("members", {});
-  const [throughput] = usePolled("throughput", {});
-  const [open, openProblem] = usePolled("transactions", {});
+  // One call for all three, because calls that hang in an outage take most of a browser's connections.
+  const [cluster, notice] = usePolled("cluster", {});
+  const { members, findings = [], limits } = cluster ?? {};
+  const [throughput, plotNotice] = usePolled("throughput", {});
+  const [open, openNotice] = usePolled("transactions", {});
   return (
     <div class="columns">
-      <section>
+      <section class="across">
         <h2>Members</h2>
-        <Problem text={problem} />
+        {notice}
         <Table<MemberRow>
-          rows={members ?? undefined}
+          rows={members}
           columns={{
-            Name: ({ name }) => name,
+            Name: ({ name }) => <Name text={name} />,
             Role: ({ role }) => role,
             Health: ({ trouble }) => (
               <span class={trouble === "" ? "good" : "bad wrap"}>{trouble || "healthy"}</span>
@@ -37,44 +51,45 @@ export function Cluster(): VNode {
             ...(members?.some(({ version }) => version) && {
               Version: ({ version = "" }) => version,
             }),
-            Address: ({ address }) => address,
+            Address: ({ address }) => <Name text={address} />,
             ...(members?.some(({ kafkaListeners }) => kafkaListeners) && {
               "Kafka clients": ({ kafkaListeners = "" }) => (
-                <span class="wrap">{kafkaListeners.replaceAll(",", ", ")}</span>
+                <Name text={kafkaListeners.replaceAll(",", ", ")} />
               ),
             }),
           }}
         />
-        <Findings />
+        <Findings findings={findings} />
         <p>
           <a href="#/access">Users and rules</a>
         </p>
       </section>
-      <Plot label="Offsets per second" series={throughput ?? []} />
       <div class="stack">
         <WaitingLetters />
         <Topics />
+        <Plot label="Offsets per second" series={throughput ?? []} notice={plotNotice} />
       </div>
       <div class="stack">
         <Groups />
-        <Transactions open={open} problem={openProblem} />
-        <Limits />
+        <Transactions open={open} notice={openNotice} />
+        <Limits limits={limits} notice={notice} />
       </div>
     </div>
   );
 }
 
-/** The findings of `cairn doctor`. Each opens to show its remedy. */
-function Findings(): VNode {
-  const [findings] = usePolled("findings", {});
+/** The problems of the members, and the findings of `cairn doctor`. Each opens to show its remedy. */
+function Findings({ findings }: Pick<ClusterDetails, "findings">): VNode {
   return (
     <div>
-      {findings?.map(({ level, what, remedy }) => (
+      {findings.map(({ level, what, remedy }) => (
         <details key={what} class={`finding ${level}`}>
           <summary>
-            <strong>{level === "fault" ? "Fault" : "Warning"}:</strong> {what}
+            <strong>{level === "fault" ? "Fault" : "Warning"}:</strong> <Text text={what} />
           </summary>
-          <p>Remedy: {remedy}.</p>
+          <p>
+            Remedy: <Text text={remedy} />.
+          </p>
         </details>
       ))}
     </div>
@@ -83,16 +98,19 @@ function Findings(): VNode {
 
 function Topics(): VNode {
   const [search, setSearch] = useState("");
-  const [topics, problem] = usePolled("topics", { search });
+  const [topics, notice] = usePolled("topics", { search });
   const create = async (field: Fields): Promise<string> => {
-    await call("createTopic", { name: field("name"), partitions: numberOf(field("partitions")) });
+    await callOnce("createTopic", {
+      name: field("name"),
+      partitions: numberOf(field("partitions")),
+    });
     return "Created.";
   };
   return (
     <section>
       <h2>Topics</h2>
       <Search label="Search topics" text={search} onSearch={setSearch} />
-      <Problem text={problem} />
+      {notice}
       <Table<SizedTopicRow>
         rows={topics?.rows}
         total={topics?.total}
@@ -124,12 +142,12 @@ function Topics(): VNode {
 
 function Groups(): VNode {
   const [search, setSearch] = useState("");
-  const [groups, problem] = usePolled("groups", { search });
+  const [groups, notice] = usePolled("groups", { search });
   return (
     <section>
       <h2>Groups</h2>
       <Search label="Search groups" text={search} onSearch={setSearch} />
-      <Problem text={problem} />
+      {notice}
       <Table<GroupRow>
         rows={groups?.rows}
         total={groups?.total}
@@ -150,16 +168,23 @@ function amountOf(limit: string, amount: number): VNode | number {
   return limit.endsWith("-bytes") ? <Size bytes={amount} /> : amount;
 }
 
-function Limits(): VNode {
-  const [limits] = usePolled("limits", {});
+function Limits({
+  limits,
+  notice,
+}: {
+  limits: ClusterDetails["limits"] | undefined;
+  notice: VNode;
+}): VNode {
   return (
     <section>
       <h2>Limits</h2>
+      {notice}
+      <Problem text={limits === null ? "No member answers." : ""} />
       <Table
         rows={limits ?? undefined}
         columns={{
           Limit: ({ name, inUse, max }) => (
-            <span class={inUse >= NEARLY_FULL * max ? "bad" : ""}>{name}</span>
+            <span class={inUse >= NEARLY_FULL * max ? "bad wrap" : "wrap"}>{name}</span>
           ),
           "In use": ({ name, inUse }) => amountOf(name, inUse),
           Idle: ({ name, size, inUse }) => amountOf(name, size - inUse),

@@ -2,25 +2,19 @@
 
 import type { VNode } from "preact";
 
-import { call, usePolled } from "./calls.ts";
-import type { RecordPlace, Replayed } from "./model.ts";
-import {
-  Action,
-  counted,
-  type Fields,
-  Form,
-  Link,
-  numberOf,
-  Table,
-  warningsText,
-} from "./widgets.tsx";
+import { call } from "./calls.ts";
+import type { KnownLetter, Replayed } from "./model.ts";
+import { usePolled } from "./polling.tsx";
+import { ask, asWarnings } from "./text.tsx";
+import { Action, counted, type Fields, Form, Link, numberOf, Table } from "./widgets.tsx";
 
 export function WaitingLetters(): VNode | null {
-  const [letters] = usePolled("deadLetters", {});
+  const [letters, notice] = usePolled("deadLetters", {});
   if (!letters?.total) return null;
   return (
     <section>
       <h2 class="bad">Dead letters</h2>
+      {notice}
       <Table
         rows={letters.rows}
         total={letters.total}
@@ -39,14 +33,14 @@ export function LetterActions({
   origin,
   isSettled,
 }: {
-  letter: RecordPlace & { topic: string };
+  letter: KnownLetter;
   origin: string | null;
   isSettled: boolean;
 }): VNode {
   const request = { ...letter, allowTopics: origin === null ? [] : [origin] };
   const settle =
     (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
-      if (!confirm(question)) return "";
+      if (!ask(question)) return "";
       return (await call(name, request)).isChanged ? done : "It was replayed or discarded before.";
     };
   const retry = settle(
@@ -78,13 +72,11 @@ export function Replay({ topic }: { topic: string }): VNode {
       skipRefused: field("skip") !== "",
       limit: numberOf(field("limit")),
     };
-    const plan = await call("replay", { ...request, dryRun: true });
+    const { id, before, warnings, ...plan } = await call("planReplay", request);
     const [planned, allowTopics] = [stepsOf(plan), Object.keys(plan.replayed)];
     if (planned.length === 0) return "There are no new dead letters.";
-    const readers = warningsText(await call("effectsOfReplay", { topics: allowTopics }));
-    if (!confirm(`${readers}Replay the dead letters of ${topic}?\n\n${planned.join("\n")}`))
-      return "";
-    const done = stepsOf(await call("replay", { ...request, allowTopics, dryRun: false }));
+    if (!ask(...asWarnings(warnings), `Replay the dead letters of ${topic}?`, planned)) return "";
+    const done = stepsOf(await call("replay", { ...request, id, before, allowTopics }));
     return done.length === 0 ? "Another replay was faster." : `Replayed: ${done.join(", ")}.`;
   };
   return (

@@ -2,42 +2,41 @@
 
 import type { VNode } from "preact";
 
-import { call, usePolled } from "./calls.ts";
-import { absolute } from "./links.ts";
+import { call } from "./calls.ts";
+import { requireTime, timeText } from "./links.ts";
 import { Plot } from "./plot.tsx";
-import {
-  Action,
-  type Fields,
-  Form,
-  Link,
-  numberOf,
-  Offset,
-  Problem,
-  Table,
-  warningsText,
-} from "./widgets.tsx";
+import { usePolled } from "./polling.tsx";
+import { ask, asWarnings } from "./text.tsx";
+import { Action, type Fields, Form, Link, Name, numberOf, Offset, Table } from "./widgets.tsx";
 
 export function Group({ name }: { name: string }): VNode {
-  const [group, problem] = usePolled("group", { name });
+  const [group, notice] = usePolled("group", { name });
   const remove = async (): Promise<string> => {
-    const effects = warningsText(await call("effectsOfDeletion", { kind: "group", name }));
-    if (!confirm(`${effects}Delete the group ${name} and its offsets?`)) return "";
+    const effects = asWarnings(await call("effectsOfDeletion", { kind: "group", name }));
+    if (!ask(...effects, `Delete the group ${name} and its offsets?`)) return "";
     await call("deleteGroup", { name });
     location.hash = "#/";
     return "";
   };
+  if (group === null)
+    return (
+      <>
+        {notice}
+        <p class="dim loading">Loading…</p>
+      </>
+    );
   return (
     <>
-      <Problem text={problem} />
+      {notice}
       <div class="columns">
-        <Plot label="Lag in offsets" series={group?.lag ?? []} />
+        <Plot label="Lag in offsets" series={group.lag} />
         <section>
           <h2>Members</h2>
           <Table
-            rows={group?.members}
+            rows={group.members}
             columns={{
-              Member: ({ id, instance }) => instance || id,
-              Topics: ({ topics }) => topics.join(", "),
+              Member: ({ id, instance }) => <Name text={instance || id} />,
+              Topics: ({ topics }) => <Name text={topics.join(", ")} />,
             }}
           />
         </section>
@@ -45,16 +44,19 @@ export function Group({ name }: { name: string }): VNode {
       <section>
         <h2>Partitions</h2>
         <Table
-          rows={group?.positions.rows}
-          total={group?.positions.total}
+          rows={group.positions.rows}
+          total={group.positions.total}
           columns={{
             Topic: ({ topic }) => <Link to="topics" name={topic} />,
             Partition: ({ partition }) => partition,
             "Next offset": ({ topic, partition, offset }) =>
               offset !== null && <Offset topic={topic} partition={partition} offset={offset} />,
             Lag: ({ lag }) => lag,
-            Member: ({ member }) =>
-              group?.members.find(({ id }) => id === member)?.instance || member,
+            Member: ({ member }) => (
+              <Name
+                text={group.members.find(({ id }) => id === member)?.instance || (member ?? "")}
+              />
+            ),
           }}
         />
       </section>
@@ -63,10 +65,10 @@ export function Group({ name }: { name: string }): VNode {
           <h2>Reset</h2>
           <Action label="Delete group" isDestructive work={remove} />
         </header>
-        {group !== null && group.members.length > 0 && (
+        {group.members.length > 0 && (
           <p class="dim">Stop the members of the group before you reset or delete it.</p>
         )}
-        <Reset name={name} topics={group?.topics ?? []} />
+        <Reset name={name} topics={group.topics} />
       </section>
     </>
   );
@@ -75,12 +77,20 @@ export function Group({ name }: { name: string }): VNode {
 function Reset({ name, topics }: { name: string; topics: readonly string[] }): VNode {
   const reset = async (field: Fields): Promise<string> => {
     const [topic, partition] = [field("topic"), numberOf(field("partition"))];
-    const to = absolute(field("to").trim());
+    const typed = field("to").trim();
+    const isPlain = /^(begin|end|earliest|latest|\d+)$/.test(typed);
+    const time = isPlain ? null : requireTime(typed, "begin, end, an offset");
+    const plan = await call("planReset", {
+      name,
+      topic,
+      partition,
+      to: time?.toISOString() ?? typed,
+    });
     const where = partition === undefined ? "all partitions" : `partition ${partition}`;
-    const effect = "It skips the records before that place, and processes all from there on.";
-    if (!confirm(`Reset ${name} in ${where} of ${topic} to ${to}?\n\n${effect}`)) return "";
-    const effects = await call("resetGroup", { name, topic, partition, to });
-    return `Reset. ${warningsText(effects)}`.trim();
+    const place = time === null ? typed.replace(/^\d/, "offset $&") : describeTime(time, typed);
+    if (!ask(`Reset ${name} in ${where} of ${topic} to ${place}?`, `This ${plan.effect}.`))
+      return "";
+    return ["Reset.", ...asWarnings(await call("resetGroup", plan))].join(" ");
   };
   return (
     <Form action="Reset group" submit={reset}>
@@ -101,4 +111,11 @@ function Reset({ name, topics }: { name: string; topics: readonly string[] }): V
       </label>
     </Form>
   );
+}
+
+/** In the zone that was typed, or else in the browser's. */
+function describeTime(time: Date, typed: string): string {
+  if (/(Z|[+-]\d\d:\d\d)$/.test(typed)) return typed;
+  const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+  return `${timeText(time.getTime()).replace(/\.\d+$/, "")} (${timeZone})`;
 }

@@ -13,6 +13,8 @@ export interface Route {
 }
 
 const AGO_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const TIME =
+  /^(?=.)(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?)?$/;
 
 export function routeOf(hash: string): Route {
   const [, screen = "", name = "", query] = /^#\/(topics|groups)\/([^?]*)(.*)/.exec(hash) ?? [];
@@ -39,18 +41,34 @@ export function linkToRecord(topic: string, { partition, offset }: RecordPlace):
   return linkTo("topics", topic, { partition: `${partition}`, offset: `${offset}` });
 }
 
-/** Turns a time, or how long ago ("10m"), into UTC. Any other text is returned as it is. */
-export function absolute(text: string): string {
-  const [, amount, unit] = /^(\d{1,5})([smhd])$/.exec(text) ?? [];
-  const agoMs = Number(amount) * AGO_MS[unit as keyof typeof AGO_MS];
-  if (amount !== undefined) return new Date(Date.now() - agoMs).toISOString();
-  if (!/^\d{4}-\d\d-\d\d/.test(text)) return text;
-  // A time without a zone is local, like the displayed ones. A date alone would be read as UTC.
-  const time = new Date(text.length === 10 ? `${text}T00:00` : text.replace(" ", "T"));
-  return Number.isNaN(time.getTime()) ? text : time.toISOString();
+/** Reads a time, a time of today, or how long ago ("10m"). NaN for any other text, and for a time that never was. */
+export function parseTime(text: string): number {
+  const [, amount, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
+  if (amount !== undefined)
+    return Date.now() - Number(amount) * AGO_MS[unit as keyof typeof AGO_MS];
+  const [, day = timeText(Date.now()).slice(0, 10), typed = "00:00", zone = ""] = TIME.exec(
+    text,
+  ) ?? ["", ""];
+  const clock = typed.replace(/^\d:/, "0$&");
+  // A time without a zone is local, like the displayed ones.
+  const ms = Date.parse(`${day}T${clock}${zone}`);
+  // Date takes February 30 for a day in March, and moves a time that a change of clocks has skipped.
+  const read =
+    zone === "" ? timeText(ms) : new Date(`${day}T${clock}Z`).toJSON()?.replace("T", " ");
+  return read?.startsWith(`${day} ${clock.slice(0, 5)}`) ? ms : Number.NaN;
 }
 
-/** In the browser's time zone, and in a form that `absolute` reads. */
+/** Like `parseTime`, but throws an error that names the valid forms, which begin with `others`. */
+export function requireTime(text: string, others: string): Date {
+  const ms = parseTime(text);
+  if (!Number.isNaN(ms)) return new Date(ms);
+  const fault = TIME.test(text) ? `There is no such time as "${text}"` : `"${text}" is not a place`;
+  throw new Error(
+    `${fault}. Enter ${others}, 2026-01-31 12:00, 12:00 for today, or 10m for ten minutes ago.`,
+  );
+}
+
+/** In the browser's time zone, and in a form that `parseTime` reads. */
 export function timeText(ms: number): string {
   const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
   return Number.isNaN(local.getTime())

@@ -19,7 +19,7 @@ export interface MemberRow {
   /** Null if the member does not answer. */
   readonly storeBytes: number | null;
   readonly freeBytes: number | null;
-  /** Empty if all is well. */
+  /** A few words; empty if all is well. */
   readonly trouble: string;
 }
 
@@ -40,7 +40,8 @@ export interface FindingRow {
 export interface ClusterDetails {
   readonly findings: readonly FindingRow[];
   readonly members: readonly MemberRow[];
-  readonly limits: readonly LimitRow[];
+  /** Null if no member answers. */
+  readonly limits: readonly LimitRow[] | null;
 }
 
 export interface TopicRow {
@@ -133,6 +134,8 @@ export interface GroupDetails {
 
 export interface TransactionRow {
   readonly id: string;
+  /** Tells it from the other transactions of this id. */
+  readonly serial: number;
   readonly startedMs: number;
   readonly timeoutMs: number;
   /** Readers of each partition wait at `firstOffset`. */
@@ -231,19 +234,31 @@ export interface GroupReset {
   readonly to: string;
 }
 
+/** What a reset would do. The page sends it back to have exactly that done. */
+export interface ResetPlan {
+  readonly group: string;
+  readonly topic: string;
+  readonly topicId: number;
+  /** `from` is null if the group has committed nothing in that partition. */
+  readonly moves: readonly {
+    readonly partition: number;
+    readonly from: number | null;
+    readonly to: number;
+  }[];
+  /** How many records it skips and repeats. */
+  readonly effect: string;
+}
+
 export interface Replay {
   readonly topic: string;
   /** Empty: the groups that failed, or with `allGroups` the topics that the letters came from. */
   readonly to: string;
-  readonly allGroups?: boolean;
-  /** Replays only the letters of this group. */
-  readonly group?: string;
-  /** The topics that the operator has confirmed. */
-  readonly allowTopics?: readonly string[];
+  readonly allGroups: boolean;
+  /** Unless it is empty, only the letters of this group. */
+  readonly group: string;
   readonly skipRefused: boolean;
   /** Default: all letters. */
   readonly limit?: number | undefined;
-  readonly dryRun: boolean;
 }
 
 export interface Replayed {
@@ -254,6 +269,24 @@ export interface Replayed {
   readonly left?: number;
 }
 
+/** What a replay would do. */
+export interface ReplayPlan extends Replayed {
+  /** The id of the letters' topic, and the ends of its partitions. */
+  readonly id: number;
+  readonly before: readonly number[];
+  /** Names the groups that would read the letters although they did not fail at them. */
+  readonly warnings: readonly string[];
+}
+
+/** A dead letter, with the id of its topic. */
+export interface KnownLetter extends RecordPlace {
+  readonly topic: string;
+  readonly id: number;
+}
+
+/** Of a dead letter or a retry. "settled": it waits no more, and nothing else is known. */
+export type LetterState = "waiting" | "settled" | "replayed" | "discarded";
+
 export interface Download {
   readonly topic: string;
   readonly records: readonly RecordPlace[];
@@ -262,9 +295,7 @@ export interface Download {
 }
 
 export interface Api {
-  members(request: object): Promise<readonly MemberRow[]>;
-  findings(request: object): Promise<readonly FindingRow[]>;
-  limits(request: object): Promise<readonly LimitRow[]>;
+  cluster(request: object): Promise<ClusterDetails>;
   throughput(request: object): Promise<Series>;
   topics(request: { search: string }): Promise<Listing<SizedTopicRow>>;
   topic(request: { name: string }): Promise<TopicDetails>;
@@ -290,25 +321,28 @@ export interface Api {
   ): Promise<readonly string[]>;
   deleteTopic(request: KnownTopic): Promise<void>;
   append(request: NewRecord): Promise<RecordPlace>;
-  replay(request: Replay): Promise<Replayed>;
-  /** Names the groups that would read letters again that are appended to these topics. */
-  effectsOfReplay(request: { topics: readonly string[] }): Promise<readonly string[]>;
+  planReplay(request: Replay): Promise<ReplayPlan>;
+  /** `allowTopics` are the targets that the operator has confirmed. */
+  replay(
+    request: Replay & Pick<ReplayPlan, "id" | "before"> & { allowTopics: readonly string[] },
+  ): Promise<Replayed>;
   /** The topics in which dead letters wait. */
   deadLetters(request: object): Promise<Listing<LettersRow>>;
   /** Nothing changes if the letter was replayed or discarded before. */
   retryLetter(
-    request: RecordPlace & Pick<Replay, "topic" | "allowTopics">,
+    request: KnownLetter & { allowTopics: readonly string[] },
   ): Promise<{ isChanged: boolean }>;
-  discardLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
-  /** Whether each of these letters or retries waits, by "PARTITION/OFFSET". */
-  waiting(request: {
+  discardLetter(request: KnownLetter): Promise<{ isChanged: boolean }>;
+  /** By "PARTITION/OFFSET". */
+  states(request: {
     topic: string;
     records: readonly RecordPlace[];
-  }): Promise<Readonly<Record<string, boolean>>>;
-  /** What a deletion would do to retries and dead letters. */
+  }): Promise<Readonly<Record<string, LetterState>>>;
+  /** What a deletion would do to groups, retries and dead letters. */
   effectsOfDeletion(request: { kind: "topic" | "group"; name: string }): Promise<readonly string[]>;
+  planReset(request: GroupReset): Promise<ResetPlan>;
   /** Returns what the reset means for retries and dead letters. */
-  resetGroup(request: GroupReset): Promise<readonly string[]>;
+  resetGroup(request: ResetPlan): Promise<readonly string[]>;
   deleteGroup(request: { name: string }): Promise<void>;
-  abortTransaction(request: { id: string }): Promise<void>;
+  abortTransaction(request: { id: string; serial: number }): Promise<void>;
 }

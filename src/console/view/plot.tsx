@@ -14,7 +14,13 @@ const AXIS: uPlot.Axis = {
   ticks: { show: false },
 };
 
-export function Plot({ label, series }: { label: string; series: Series }): VNode {
+interface Props {
+  readonly label: string;
+  readonly series: Series;
+  readonly notice?: VNode;
+}
+
+export function Plot({ label, series, notice }: Props): VNode {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
   useEffect(() => {
@@ -56,6 +62,7 @@ export function Plot({ label, series }: { label: string; series: Series }): VNod
       <h2>
         {label} <span class="dim">{series.at(-1)?.[1].toLocaleString()}</span>
       </h2>
+      {notice}
       <div class="plot">
         <div ref={box} class={series.length < 2 ? "unseen" : ""} />
         {series.length < 2 && (

@@ -47,10 +47,16 @@ export function useFeed(topic: string, query: RecordQuery, isPaused: boolean): F
         [place, shown] = [query, null];
         return 0;
       }
-      shown = shown === null ? found : joined(shown, found, follows);
-      place = { partition, search, from: found.next };
-      const isSearching =
-        search !== undefined && !found.isAtEnd && shown.records.length < FOUND_MIN;
+      const isBackward = query.before !== undefined && (query.offset ?? query.from) === undefined;
+      if (shown === null) shown = found;
+      else shown = isBackward ? joined(found, shown, false) : joined(shown, found, follows);
+      place = {
+        partition,
+        search,
+        ...(isBackward ? { before: found.older ?? "" } : { from: found.next }),
+      };
+      const hasMore = isBackward ? found.older !== null : !found.isAtEnd;
+      const isSearching = search !== undefined && hasMore && shown.records.length < FOUND_MIN;
       setFeed({ page: shown, isSearching, problem: "" });
       return isSearching ? 0 : follows ? REFRESH_MS : null;
     };

@@ -6,26 +6,28 @@ import { useEffect, useState } from "preact/hooks";
 import { call, download } from "./calls.ts";
 import { LetterActions } from "./dead-letters.tsx";
 import { linkToRecord, timeText } from "./links.ts";
-import type { RecordDetails, RecordRow, Shown } from "./model.ts";
+import type { LetterState, RecordDetails, RecordRow, Shown } from "./model.ts";
+import { Text } from "./text.tsx";
 import { Action, Problem, Size } from "./widgets.tsx";
 
 const ENDINGS = { json: "json", text: "txt", hex: "bin" };
 
 interface RowProps {
   readonly topic: string;
+  readonly topicId: number;
   readonly row: RecordRow;
   /** The table has columns for the errors and states of dead letters or retries. */
   readonly hasErrors: boolean;
   /** Null unless the topic holds retries. */
   readonly retryDelayMs: number | null;
   /** Undefined until it is known, and for a record that has not failed. */
-  readonly isWaiting: boolean | undefined;
+  readonly state: LetterState | undefined;
   readonly isOpen: boolean;
   onToggle(): void;
 }
 
 export function Row(props: RowProps): VNode {
-  const { row, hasErrors, isWaiting, isOpen, onToggle } = props;
+  const { row, hasErrors, state, isOpen, onToggle } = props;
   const { partition, offset, timestampMs, key, value, error, bytes } = row;
   // The end of a selection is a click, too.
   const click = () => getSelection()?.isCollapsed !== false && onToggle();
@@ -47,8 +49,12 @@ export function Row(props: RowProps): VNode {
         <td>
           <Bytes shown={value} />
         </td>
-        {hasErrors && <td class={isWaiting === false ? "error dim" : "error bad"}>{error}</td>}
-        {hasErrors && <td class={isWaiting ? "state" : "state dim"}>{stateOf(props)}</td>}
+        {hasErrors && (
+          <td class={isSettled(state) ? "error dim" : "error bad"}>
+            <Text text={error ?? ""} hasLines />
+          </td>
+        )}
+        {hasErrors && <td class={state === "waiting" ? "state" : "state dim"}>{stateOf(props)}</td>}
         <td class="size number dim">
           <Size bytes={bytes} />
         </td>
@@ -64,14 +70,18 @@ export function Row(props: RowProps): VNode {
   );
 }
 
-function stateOf({ row, retryDelayMs, isWaiting }: RowProps): string {
-  if (isWaiting === undefined) return "";
-  if (retryDelayMs === null) return isWaiting ? "waiting" : "replayed or discarded";
-  if (!isWaiting) return "finished";
+function stateOf({ row, retryDelayMs, state }: RowProps): string {
+  if (state === undefined) return "";
+  if (retryDelayMs === null) return state === "settled" ? "replayed or discarded" : state;
+  if (state !== "waiting") return "finished";
   return `due ${timeText(row.timestampMs + retryDelayMs).replace(/\.\d+$/, "")}`;
 }
 
-function Details({ topic, row, retryDelayMs, isWaiting }: RowProps): VNode {
+function isSettled(state: RowProps["state"]): boolean {
+  return state !== undefined && state !== "waiting";
+}
+
+function Details({ topic, topicId, row, retryDelayMs, state }: RowProps): VNode {
   const place = { partition: row.partition, offset: row.offset };
   const [details, setDetails] = useState<RecordDetails | null>(null);
   const [problem, setProblem] = useState("");
@@ -92,12 +102,6 @@ function Details({ topic, row, retryDelayMs, isWaiting }: RowProps): VNode {
   };
   return (
     <>
-      <div class="parts">
-        <pre>
-          <Bytes shown={value} />
-        </pre>
-        <Facts timestampMs={row.timestampMs} details={details} />
-      </div>
       <div class="bar">
         <Action label="Copy link" work={copy} />
         {value !== null && (
@@ -106,11 +110,17 @@ function Details({ topic, row, retryDelayMs, isWaiting }: RowProps): VNode {
         <Action label="Download record" work={save("jsonl", "json")} />
         {row.error !== null && retryDelayMs === null && (
           <LetterActions
-            letter={{ topic, ...place }}
+            letter={{ topic, id: topicId, ...place }}
             origin={details.source?.topic ?? null}
-            isSettled={isWaiting === false}
+            isSettled={isSettled(state)}
           />
         )}
+      </div>
+      <div class="parts">
+        <pre>
+          <Bytes shown={value} />
+        </pre>
+        <Facts timestampMs={row.timestampMs} details={details} />
       </div>
     </>
   );
@@ -125,7 +135,7 @@ function Facts({ timestampMs, details }: { timestampMs: number; details: RecordD
           <dt>Dead letter of</dt>
           <dd>
             <a href={linkToRecord(source.topic, source)}>
-              {source.topic}, partition {source.partition}, offset {source.offset}
+              <Text text={source.topic} />, partition {source.partition}, offset {source.offset}
             </a>
           </dd>
         </>
@@ -137,7 +147,9 @@ function Facts({ timestampMs, details }: { timestampMs: number; details: RecordD
       {headers.rows.map(({ name, value }) => (
         <>
           <dt>
-            <code>{name}:</code>
+            <code>
+              <Text text={name} />:
+            </code>
           </dt>
           <dd>
             <Bytes shown={value} />
@@ -156,9 +168,19 @@ function Bytes({ shown }: { shown: Shown | null }): VNode {
   const { kind, text, printable, omittedBytes } = shown;
   return (
     <>
-      {printable !== undefined && <code>{printable} </code>}
+      {printable !== undefined && (
+        <code>
+          <Text text={printable} />{" "}
+        </code>
+      )}
       {kind === "hex" && <i>hex </i>}
-      {text === "" ? <i>empty</i> : <code>{text}</code>}
+      {text === "" ? (
+        <i>empty</i>
+      ) : (
+        <code>
+          <Text text={text} hasLines />
+        </code>
+      )}
       {omittedBytes > 0 && <i> and {omittedBytes.toLocaleString()} more bytes</i>}
     </>
   );

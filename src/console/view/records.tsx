@@ -1,15 +1,16 @@
 // The records of a topic, one row each, and the controls that choose them. Every choice is a link.
 
 import type { VNode } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { download, usePolled } from "./calls.ts";
+import { download } from "./calls.ts";
 import { Replay } from "./dead-letters.tsx";
-import { absolute, linkTo, timeText } from "./links.ts";
-import type { RecordPage, RecordQuery, RecordRow } from "./model.ts";
+import { linkTo, parseTime, requireTime, timeText } from "./links.ts";
+import type { RecordPage, RecordQuery, RecordRow, TopicDetails } from "./model.ts";
+import { usePolled } from "./polling.tsx";
 import { Row } from "./record.tsx";
 import { type Feed, isFollowing, useFeed } from "./record-feed.ts";
-import { Action, counted, type Fields, Form, Problem, Search } from "./widgets.tsx";
+import { Action, Button, counted, type Fields, Form, Problem, Search } from "./widgets.tsx";
 
 interface Props {
   readonly topic: string;
@@ -17,57 +18,61 @@ interface Props {
   readonly query: RecordQuery;
 }
 
-interface ListProps extends Props {
+interface ListProps {
+  readonly details: TopicDetails;
+  readonly query: RecordQuery;
   /** An open transaction has records in the topic. */
   readonly isHeld: boolean;
-  readonly retryDelayMs: number | null;
 }
 
 const keyOf = ({ partition, offset }: RecordRow) => `${partition}/${offset}`;
 
-export function Records({ topic, partitions, query, isHeld, retryDelayMs }: ListProps): VNode {
+/** Leaves out what retention or a trim has deleted since it was read. Partitions are merged by time. */
+function arrange(page: RecordPage, { partitions }: TopicDetails, isMerged: boolean): RecordPage {
+  const records = page.records.filter(
+    ({ partition, offset }) => offset >= (partitions[partition]?.startOffset ?? 0),
+  );
+  return {
+    ...page,
+    records: isMerged ? records.sort((a, b) => a.timestampMs - b.timestampMs) : records,
+  };
+}
+
+export function Records({ details, query, isHeld }: ListProps): VNode {
+  const { name: topic, id: topicId, partitions, retryDelayMs } = details;
   const [open, setOpen] = useState<readonly string[]>([]);
   useLayoutEffect(() => {
     setOpen(query.offset === undefined ? [] : [`${query.partition ?? 0}/${query.offset}`]);
   }, [JSON.stringify(query)]);
   const feed = useFeed(topic, query, open.length > 0);
-  const { page, problem } = feed;
+  const isMerged = query.partition === undefined && partitions.length > 1;
+  const page = feed.page && arrange(feed.page, details, isMerged);
   const isNewestFirst = (query.offset ?? query.from) === undefined;
   const rows = (isNewestFirst ? page?.records.toReversed() : page?.records) ?? [];
   const failed = rows.flatMap(({ partition, offset, error }) =>
     error === null ? [] : { partition, offset },
   );
   const hasErrors = failed.length > 0;
-  const [waiting, stateProblem] = usePolled("waiting", { topic, records: failed });
+  const [states, notice] = usePolled("states", { topic, records: failed });
   const toggle = (key: string) =>
     setOpen(open.includes(key) ? open.filter((other) => other !== key) : [...open, key]);
   return (
     <>
       <section>
-        <Controls topic={topic} partitions={partitions} query={query} />
-        <Problem text={problem || stateProblem} />
+        <Controls topic={topic} partitions={partitions.length} query={query} />
+        <Problem text={feed.problem} />
+        {hasErrors && notice}
         {page?.note && <p role="status">{page.note}</p>}
         {rows.length > 0 && (
           <div class="table records">
             <table>
-              <thead>
-                <tr>
-                  <th class="partition number">Partition</th>
-                  <th class="offset number">Offset</th>
-                  <th class="time">Time {isNewestFirst ? "↓" : "↑"}</th>
-                  <th class="key">Key</th>
-                  <th>Value</th>
-                  {hasErrors && <th class="error">Error</th>}
-                  {hasErrors && <th class="state">State</th>}
-                  <th class="size number">Size</th>
-                </tr>
-              </thead>
+              <Titles {...{ hasErrors, isMerged, isNewestFirst }} />
               <tbody>
                 {rows.map((row) => (
                   <Row
                     key={keyOf(row)}
-                    {...{ topic, row, hasErrors, retryDelayMs }}
-                    isWaiting={waiting?.[keyOf(row)]}
+                    {...{ topic, topicId, row, hasErrors, retryDelayMs }}
+                    state={states?.[keyOf(row)]}
                     isOpen={open.includes(keyOf(row))}
                     onToggle={() => toggle(keyOf(row))}
                   />
@@ -78,14 +83,33 @@ export function Records({ topic, partitions, query, isHeld, retryDelayMs }: List
         )}
         <div class="bar footer">
           <span class="dim wide">
-            {summaryOf(feed, query, open.length > 0)}
+            {summaryOf({ ...feed, page }, query, open.length > 0)}
             {isHeld && " An open transaction holds back some records."}
           </span>
-          {page !== null && <Turning topic={topic} query={query} page={page} />}
+          <Turning topic={topic} query={query} page={page} />
         </div>
       </section>
       {hasErrors && retryDelayMs === null && <Replay topic={topic} />}
     </>
+  );
+}
+
+/** The arrow is at the column that the rows are sorted by. */
+function Titles(props: Record<"hasErrors" | "isMerged" | "isNewestFirst", boolean>): VNode {
+  const arrow = props.isNewestFirst ? " ↓" : " ↑";
+  return (
+    <thead>
+      <tr>
+        <th class="partition number">Partition</th>
+        <th class="offset number">Offset{!props.isMerged && arrow}</th>
+        <th class="time">Time{props.isMerged && arrow}</th>
+        <th class="key">Key</th>
+        <th>Value</th>
+        {props.hasErrors && <th class="error">Error</th>}
+        {props.hasErrors && <th class="state">State</th>}
+        <th class="size number">Size</th>
+      </tr>
+    </thead>
   );
 }
 
@@ -109,8 +133,10 @@ function Controls({ topic, partitions, query }: Props): VNode {
     location.hash = linkTo("topics", topic, { partition, ...place, search });
   };
   const goToText = async (field: Fields): Promise<string> => {
-    const text = absolute(field("place").trim());
-    go(/^\d+$/.test(text) ? { offset: text } : { from: text });
+    const text = field("place").trim();
+    if (/^\d+$/.test(text)) go({ offset: text });
+    else if (text === "begin") go({ from: text });
+    else go({ from: requireTime(text, "an offset").toISOString() });
     return "";
   };
   // A cursor has offsets for the partitions that were chosen before, so it cannot be kept.
@@ -124,7 +150,12 @@ function Controls({ topic, partitions, query }: Props): VNode {
     history[search === undefined ? "pushState" : "replaceState"](null, "", link);
     dispatchEvent(new HashChangeEvent("hashchange"));
   };
-  const place = offset ?? (time === undefined ? "" : timeText(Date.parse(time)));
+  const timeMs = parseTime(time ?? "");
+  const place = offset ?? (Number.isNaN(timeMs) ? (time ?? "") : timeText(timeMs));
+  const input = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => {
+    if (input.current !== null) input.current.value = place;
+  }, [place]);
   return (
     <div class="bar">
       <select
@@ -145,12 +176,11 @@ function Controls({ topic, partitions, query }: Props): VNode {
       </button>
       <Form action="Go" submit={goToText}>
         <input
-          key={place}
+          ref={input}
           name="place"
           class="place"
           aria-label="Offset or time"
           placeholder="Offset, 2026-01-31 12:00 or 10m"
-          defaultValue={place}
           required
         />
       </Form>
@@ -159,33 +189,33 @@ function Controls({ topic, partitions, query }: Props): VNode {
   );
 }
 
-function Turning({ topic, query, page }: Omit<Props, "partitions"> & { page: RecordPage }): VNode {
+function Turning({
+  topic,
+  query,
+  page,
+}: Omit<Props, "partitions"> & { page: Feed["page"] }): VNode {
   const { partition, search } = query;
   const turn = (place: RecordQuery) => () => {
     location.hash = linkTo("topics", topic, { partition, ...place, search });
   };
   const save = async (): Promise<string> => {
-    const records = page.records.map((row) => ({ partition: row.partition, offset: row.offset }));
+    const records = page?.records.map(({ partition, offset }) => ({ partition, offset })) ?? [];
     await download(`${topic}.jsonl`, { topic, records, format: "json" });
     return "";
   };
   return (
     <>
-      <button
-        type="button"
-        disabled={page.older === null}
-        onClick={turn({ before: page.older ?? "" })}
-      >
-        Older
-      </button>
-      <button
-        type="button"
-        disabled={page.isAtEnd || isFollowing(query)}
-        onClick={turn({ from: page.next })}
-      >
-        Newer
-      </button>
-      {page.records.length > 0 && <Action label="Download list" work={save} />}
+      <Button
+        label="Older"
+        isDisabled={!page?.older}
+        onPress={turn({ before: page?.older ?? "" })}
+      />
+      <Button
+        label="Newer"
+        isDisabled={page === null || page.isAtEnd || isFollowing(query)}
+        onPress={turn({ from: page?.next })}
+      />
+      <Action label="Download list" isDisabled={!page?.records.length} work={save} />
     </>
   );
 }

@@ -6,7 +6,8 @@ import { useState } from "preact/hooks";
 
 import { call } from "./calls.ts";
 import type { SettingTexts, TopicDetails } from "./model.ts";
-import { Action, Form, warningsText } from "./widgets.tsx";
+import { ask, asWarnings, dialogText } from "./text.tsx";
+import { Action, Form } from "./widgets.tsx";
 
 type Setting = keyof SettingTexts;
 
@@ -46,9 +47,9 @@ const CHOICES: Partial<Record<Setting, readonly string[]>> = {
 export function Settings({ topic }: { topic: TopicDetails }): VNode {
   const { name, id, warnings } = topic;
   const remove = async (): Promise<string> => {
-    const effects = warningsText(await call("effectsOfDeletion", { kind: "topic", name }));
+    const effects = asWarnings(await call("effectsOfDeletion", { kind: "topic", name }));
     const typed = prompt(
-      `${effects}This deletes the topic ${name} with all its records. Type its name:`,
+      dialogText(...effects, `This deletes the topic ${name} with all its records. Type its name:`),
     );
     if (typed === null) return "";
     if (typed.trim() !== name)
@@ -89,9 +90,8 @@ function Configure({ topic: { name, id, settings } }: { topic: TopicDetails }): 
     });
     const effects = new Set(changed.flatMap((setting) => FIELDS[setting].effect ?? []));
     const changes = Object.fromEntries(changed.map((setting) => [setting, textOf(setting).trim()]));
-    const losses = warningsText(await call("effectsOfChange", { name, id, changes }));
-    if (!confirm([`${losses}Change the topic ${name}?`, lines.join("\n"), ...effects].join("\n\n")))
-      return "";
+    const losses = asWarnings(await call("effectsOfChange", { name, id, changes }));
+    if (!ask(...losses, `Change the topic ${name}?`, lines, ...effects)) return "";
     await call("configureTopic", { name, id, changes });
     setEdits({});
     return "Saved.";

@@ -3,20 +3,22 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 
-import { call, usePolled } from "./calls.ts";
+import { callOnce } from "./calls.ts";
 import { linkTo, linkToRecord } from "./links.ts";
 import type { RecordQuery, TopicDetails } from "./model.ts";
+import { usePolled } from "./polling.tsx";
 import { Records } from "./records.tsx";
 import { Settings } from "./settings.tsx";
+import { ask } from "./text.tsx";
 import { Transactions } from "./transactions.tsx";
-import { type Fields, Form, numberOf, Offset, Problem, Size, Table } from "./widgets.tsx";
+import { type Fields, Form, numberOf, Offset, Size, Table } from "./widgets.tsx";
 
 export function Topic({ name, query }: { name: string; query: RecordQuery }): VNode {
-  const [topic, problem] = usePolled("topic", { name });
+  const [topic, notice] = usePolled("topic", { name });
   return (
     <>
-      <Problem text={problem} />
-      {topic === null && problem === "" && <p class="dim">Loading…</p>}
+      {notice}
+      {topic === null && <p class="dim loading">Loading…</p>}
       {topic !== null && <Sections key={topic.id} topic={topic} query={query} />}
     </>
   );
@@ -24,16 +26,10 @@ export function Topic({ name, query }: { name: string; query: RecordQuery }): VN
 
 function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery }): VNode {
   const { name, partitions, sizes, recordSizes } = topic;
-  const [open, problem] = usePolled("transactions", { topic: name });
+  const [open, notice] = usePolled("transactions", { topic: name });
   return (
     <>
-      <Records
-        topic={name}
-        partitions={partitions.length}
-        query={query}
-        retryDelayMs={topic.retryDelayMs}
-        isHeld={Boolean(open?.total)}
-      />
+      <Records details={topic} query={query} isHeld={Boolean(open?.total)} />
       <div class="columns">
         <Append topic={topic} />
         <Settings topic={topic} />
@@ -61,7 +57,7 @@ function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery })
             }}
           />
         </section>
-        <Transactions open={open} problem={problem} />
+        <Transactions open={open} notice={notice} />
       </div>
     </>
   );
@@ -78,9 +74,9 @@ function Append({ topic: { name, partitions, settings } }: { topic: TopicDetails
       .filter((header) => header.name !== "" || header.value !== "");
     if (headers.some((header) => header.name === "")) throw new Error("A header needs a name.");
     const isDeletion = isNull && settings.cleanup !== "delete";
-    if (isDeletion && !confirm(`A null value deletes the key "${key}" from ${name}.`)) return "";
+    if (isDeletion && !ask(`A null value deletes the key "${key}" from ${name}.`)) return "";
     const value = isNull ? null : field("value");
-    const place = await call("append", { topic: name, partition, key, value, headers });
+    const place = await callOnce("append", { topic: name, partition, key, value, headers });
     return (
       <a href={linkToRecord(name, place)}>
         Appended to partition {place.partition} at offset {place.offset}.

@@ -3,36 +3,49 @@
 import type { VNode } from "preact";
 
 import { call } from "./calls.ts";
+import { timeText } from "./links.ts";
 import type { Listing, TransactionRow } from "./model.ts";
-import { Action, Link, Problem, Table } from "./widgets.tsx";
+import { ask } from "./text.tsx";
+import { Button, Link, Name, Table, useWork } from "./widgets.tsx";
 
 interface Props {
   readonly open: Listing<TransactionRow> | null;
-  readonly problem: string;
+  readonly notice: VNode;
 }
 
-export function Transactions({ open, problem }: Props): VNode {
+export function Transactions({ open, notice }: Props): VNode {
+  // The outcome outlasts the row.
+  const [isBusy, outcome, start] = useWork();
   const seconds = (ms: number) => `${Math.max(0, Math.round(ms / 1000))} s`;
-  const abort = (id: string) => async (): Promise<string> => {
-    if (!confirm(`Abort the transaction ${id}? This discards its records.`)) return "";
-    await call("abortTransaction", { id });
-    return " Aborted.";
+  const abort = async ({ id, serial, startedMs }: TransactionRow): Promise<string> => {
+    const question = `Abort the transaction ${id} that began at ${timeText(startedMs)}?`;
+    if (!ask(question, "This discards its records.")) return "";
+    await call("abortTransaction", { id, serial });
+    return `Aborted ${id}.`;
   };
   return (
     <section>
       <h2>Open transactions</h2>
-      <Problem text={problem} />
+      {notice}
       <Table
         rows={open?.rows}
         total={open?.total}
         columns={{
-          Id: ({ id }) => <span class="wrap">{id}</span>,
+          Id: ({ id }) => <Name text={id} />,
           Age: ({ startedMs, timeoutMs }) =>
             `${seconds(Date.now() - startedMs)} of ${seconds(timeoutMs)}`,
           "Holds back": ({ partitions }) => <Held partitions={partitions} />,
-          "": ({ id }) => <Action key={id} label="Abort" isDestructive work={abort(id)} />,
+          "": (row) => (
+            <Button
+              label="Abort"
+              isDestructive
+              isDisabled={isBusy}
+              onPress={() => start(() => abort(row))}
+            />
+          ),
         }}
       />
+      {outcome}
     </section>
   );
 }
@@ -41,7 +54,7 @@ function Held({ partitions: { rows, total } }: Pick<TransactionRow, "partitions"
   return (
     <>
       {rows.map(({ topic, partition, firstOffset }) => (
-        <div>
+        <div class="wrap">
           <Link to="topics" name={topic} />/{partition} at {firstOffset}
         </div>
       ))}

@@ -1,17 +1,35 @@
 // The parts that all screens of the console use: tables, forms, links and errors.
 
 import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 
 import { linkTo, linkToRecord, type Screen } from "./links.ts";
 import type { RecordPlace } from "./model.ts";
+import { Text } from "./text.tsx";
 
 export function Problem({ text }: { text: string }): VNode | null {
-  return text === "" ? null : <p role="alert">{text}</p>;
+  return text === "" ? null : (
+    <p role="alert">
+      <Text text={text} hasLines />
+    </p>
+  );
 }
 
 export function Link({ to, name }: { to: Screen; name: string }): VNode {
-  return <a href={linkTo(to, name)}>{name}</a>;
+  return (
+    <a class="wrap" href={linkTo(to, name)}>
+      <Text text={name} />
+    </a>
+  );
+}
+
+/** A text in a table that may be long. */
+export function Name({ text }: { text: string }): VNode {
+  return (
+    <span class="wrap">
+      <Text text={text} />
+    </span>
+  );
 }
 
 /** An offset has no separators, so that it can be copied into a command. */
@@ -60,13 +78,16 @@ interface TableProps<Row> {
 }
 
 export function Table<Row>({ rows, total = 0, columns }: TableProps<Row>): VNode {
-  if (rows === undefined) return <p class="dim">Loading…</p>;
+  if (rows === undefined) return <p class="dim loading">Loading…</p>;
   if (rows.length === 0) return <p class="dim">None.</p>;
   const cells = rows.map((row, nth) => Object.values(columns).map((cell) => cell(row, nth)));
   const titles = Object.keys(columns);
   const classes = titles.map((_, at) => (cells.some((row) => isAmount(row[at])) ? "number" : ""));
   return (
-    <div class="table">
+    <div
+      class="table figures"
+      data-columns={titles.length > 6 ? "most" : titles.length > 4 ? "many" : "few"}
+    >
       <table>
         <thead>
           <tr>
@@ -79,7 +100,7 @@ export function Table<Row>({ rows, total = 0, columns }: TableProps<Row>): VNode
           {cells.map((row) => (
             <tr>
               {row.map((cell, at) => (
-                <td class={classes[at]}>
+                <td class={classes[at]} data-title={titles[at]}>
                   {typeof cell === "number" ? cell.toLocaleString() : cell}
                 </td>
               ))}
@@ -106,27 +127,48 @@ export function useWork(): [boolean, VNode, (work: Work) => void] {
     done?: ComponentChildren;
     problem?: string;
   }>({});
+  const isRunning = useRef(false);
   const start = (work: Work): void => {
+    if (isRunning.current) return;
+    isRunning.current = true;
     setState({ isBusy: true });
-    work().then(
-      (done) => setState({ done }),
-      (error: Error) => setState({ problem: error.message }),
-    );
+    work()
+      .finally(() => {
+        isRunning.current = false;
+      })
+      .then(
+        (done) => setState({ done }),
+        (error: Error) => setState({ problem: error.message }),
+      );
   };
   const outcome = (
     <>
-      <output class="dim">{done}</output>
+      <output class="dim">{typeof done === "string" ? <Text text={done} /> : done}</output>
       <Problem text={problem} />
     </>
   );
   return [isBusy, outcome, start];
 }
 
-interface ActionProps {
-  readonly isDisabled?: boolean;
+interface ButtonProps {
   readonly label: string;
+  readonly isDisabled?: boolean;
   readonly isDestructive?: boolean;
-  readonly work: Work;
+}
+
+/** It is only marked as disabled, because a disabled button loses the focus. */
+export function Button(props: ButtonProps & { onPress(): void }): VNode {
+  const { label, isDisabled = false, isDestructive, onPress } = props;
+  return (
+    <button
+      type="button"
+      class={isDestructive ? "danger" : ""}
+      aria-disabled={isDisabled}
+      onClick={({ detail: clicks }) => !isDisabled && clicks < 2 && onPress()}
+    >
+      {label}
+    </button>
+  );
 }
 
 export function Action({
@@ -134,18 +176,16 @@ export function Action({
   isDestructive = false,
   isDisabled = false,
   work,
-}: ActionProps): VNode {
+}: ButtonProps & { readonly work: Work }): VNode {
   const [isBusy, outcome, start] = useWork();
   return (
     <>
-      <button
-        type="button"
-        class={isDestructive ? "danger" : ""}
-        disabled={isBusy || isDisabled}
-        onClick={() => start(work)}
-      >
-        {label}
-      </button>
+      <Button
+        label={label}
+        isDestructive={isDestructive}
+        isDisabled={isBusy || isDisabled}
+        onPress={() => start(work)}
+      />
       {outcome}
     </>
   );
@@ -170,7 +210,7 @@ export function Form({ action, children, submit }: FormProps): VNode {
   return (
     <form onSubmit={send}>
       {children}
-      <button type="submit" disabled={isBusy}>
+      <button type="submit" aria-disabled={isBusy}>
         {action}
       </button>
       {outcome}
@@ -184,9 +224,4 @@ export function numberOf(text: string): number | undefined {
 
 export function counted(count: number, one: string): string {
   return `${count.toLocaleString()} ${one}${count === 1 ? "" : "s"}`;
-}
-
-/** Turns the server's warnings into paragraphs that go before a question or a result. */
-export function warningsText(warnings: readonly string[]): string {
-  return warnings.map((warning) => `Warning: ${warning}.\n\n`).join("");
 }

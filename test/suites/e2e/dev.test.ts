@@ -143,7 +143,10 @@ test("both consoles act with the certificate of the profile", async () => {
   for (const { output } of [dev, own]) {
     const [, origin, token] = /(http:\S+)#token=(\S+)/.exec(output) ?? [];
     const request = { method: "POST", headers: { authorization: `Bearer ${token}` }, body: "{}" };
-    expect(await (await fetch(`${origin}api/members`, request)).json()).toHaveLength(3);
+    expect(await (await fetch(`${origin}api/cluster`, request)).json()).toHaveProperty(
+      "members.length",
+      3,
+    );
   }
   own.child.kill("SIGTERM");
   expect((await own.ended).code).toBe(0);

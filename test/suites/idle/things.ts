@@ -225,7 +225,7 @@ async function webConsole(world: World, topic: string): Promise<Use> {
     await expectValues(world, topic, values);
     expect((await call("records", { topic, from: "begin" })).records).toHaveLength(values.length);
     expect((await call("topics", { search: topic })).rows).toMatchObject([{ name: topic }]);
-    expect(await call("members", {})).toHaveLength(3);
+    expect((await call("cluster", {})).members).toHaveLength(3);
   };
 }
 

@@ -2,12 +2,23 @@
 
 import { text } from "node:stream/consumers";
 
-import { type Browser, chromium } from "playwright-core";
+import { Kafka, logLevel } from "kafkajs";
+import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { type ConsoleServer, serveConsole } from "../../../src/console/server.ts";
+import { UNSAFE_CHARACTER } from "../../../src/core/base/encoding/visible-text.ts";
 import { startCluster, type TestCluster } from "../../../src/exports/testing.ts";
 import { executablePath, isExcused } from "./chromium.ts";
+
+const PATIENCE = { timeout: 30_000 };
+
+/** The cells and buttons that need a sideways scroll. */
+function findCutOff(page: Page): Promise<string[]> {
+  return page.evaluate(`[...document.querySelectorAll(".figures td, button")]
+    .filter((part) => part.getBoundingClientRect().right > part.closest(".table, section").getBoundingClientRect().right + 1)
+    .map((part) => part.textContent)`);
+}
 
 describe.skipIf(isExcused)("the console", () => {
   let cluster: TestCluster;
@@ -30,11 +41,16 @@ describe.skipIf(isExcused)("the console", () => {
   async function open(place = "", options: Parameters<Browser["newPage"]>[0] = {}) {
     const page = await browser.newPage({ timezoneId: "Asia/Kolkata", ...options });
     const errors: string[] = [];
-    const user = { questions: [] as string[], answer: "" as string | null };
+    const user = {
+      questions: [] as string[],
+      answer: "" as string | null,
+      whileAsked: async (): Promise<unknown> => null,
+    };
     page.on("pageerror", ({ message }) => errors.push(message));
-    page.on("dialog", (dialog) => {
+    page.on("dialog", async (dialog) => {
       user.questions.push(dialog.message());
-      void (user.answer === null ? dialog.dismiss() : dialog.accept(user.answer));
+      await user.whileAsked();
+      await (user.answer === null ? dialog.dismiss() : dialog.accept(user.answer));
     });
     onTestFinished(async () => {
       await page.close();
@@ -217,7 +233,7 @@ describe.skipIf(isExcused)("the console", () => {
     await sees("There are no new dead letters.");
     expect(user.questions).toEqual([expect.stringContaining("1 letter to billing.retry-0s.jobs")]);
     await click("link", "jobs, partition 0, offset 1");
-    await sees("2 records, up to the end.");
+    await sees("1 record, up to the end.");
     expect(await page.locator(".details pre").textContent()).toBe("bad");
   });
 
@@ -238,13 +254,18 @@ describe.skipIf(isExcused)("the console", () => {
     await page.getByText("bounce 0").click();
     await click("button", "Retry");
     await sees("Replayed.");
-    await page.getByRole("row", { name: "bounce 0 replayed or discarded" }).waitFor();
+    await page.getByRole("row", { name: "bounce 0 replayed" }).waitFor();
     await page.getByRole("row", { name: "bounce 1 waiting" }).waitFor();
     expect(await page.getByRole("button", { name: "Retry" }).isDisabled()).toBe(true);
     await page.getByText("bounce 0").first().click();
     await page.getByText("bounce 1").click();
     await click("button", "Discard");
     await sees("Discarded.");
+    await page.getByRole("row", { name: "bounce 1 discarded" }).waitFor();
+    expect(await page.locator(".record .state").allTextContents()).toEqual([
+      "discarded",
+      "replayed",
+    ]);
     expect((await client.replayDeadLetters("mails-dead")).replayed).toEqual({});
     expect((await client.topic("mail.retry-0s.mails").read().next()).value?.text()).toBe("ann");
   });
@@ -283,10 +304,243 @@ describe.skipIf(isExcused)("the console", () => {
     await letters.sees("Replayed: 1 letter to web.retry-0s.hooks, 1 letter left waiting.");
   });
 
-  test("shows a member that is down", async () => {
-    const page = await browser.newPage();
-    await cluster.kill("n3");
-    await page.goto(server.url);
-    expect(await page.getByRole("row", { name: "no answer" }).last().textContent()).toContain("n3");
+  /** Appends a dead letter of the group "web" for each of these offsets of `source`. */
+  async function addLetters(source: string, offsets: number[], stack = "") {
+    const letters = offsets.map((offset) => {
+      const facts = {
+        topic: source,
+        partition: 0,
+        offset,
+        group: "web",
+        error: `failed ${offset}`,
+        stack,
+      };
+      const headers = Object.entries(facts).map(([fact, value]) => ({
+        name: `cairn-dead-${fact}`,
+        value: `${value}`,
+      }));
+      return { value: "line\n".repeat(60), headers };
+    });
+    await cluster.client.topic(`${source}-dead`).append(letters);
+  }
+
+  describe.each([1280, 375])("at %i px", (width) => {
+    const viewport = { width, height: 800 };
+    const create = async (name: string, partitions = 1) => {
+      await cluster.client.createTopic(`${name}${width}`, { partitions });
+      return cluster.client.topic(`${name}${width}`);
+    };
+
+    test("spares the transaction that a Kafka producer begins during the question", async () => {
+      const { name: topic } = await create("paid");
+      const kafka = new Kafka({ brokers: [...cluster.kafkaBrokers], logLevel: logLevel.NOTHING });
+      const producer = kafka.producer({
+        transactionalId: topic,
+        idempotent: true,
+        maxInFlightRequests: 1,
+      });
+      await producer.connect();
+      onTestFinished(() => producer.disconnect());
+      const begin = async (value: string) => {
+        const transaction = await producer.transaction();
+        await transaction.send({ topic, messages: [{ value }] });
+        return transaction;
+      };
+      let transaction = await begin("first");
+      const { page, user, click, sees } = await open(`#/topics/${topic}`, { viewport });
+      user.whileAsked = async () => {
+        await transaction.commit();
+        transaction = await begin("second");
+      };
+      await click("button", "Abort");
+      await sees("That transaction has ended");
+      expect(await findCutOff(page)).toEqual([]);
+      await transaction.commit();
+      await sees("second");
+    });
+
+    test("appends once for two quick clicks, and again for a later one", async () => {
+      const topic = await create("twice");
+      const { page, fill, sees } = await open(`#/topics/${topic.name}`, { viewport });
+      await page.clock.install();
+      await fill("Value", "once");
+      const button = page.getByRole("button", { name: "Append record" });
+      await page.clock.pauseAt(Date.now() + 60_000);
+      await button.dblclick();
+      await sees("at offset 0.");
+      await page.clock.runFor(200);
+      await button.click();
+      await page.clock.runFor(2000);
+      await button.click();
+      await page.clock.resume();
+      await sees(/at offset [1-9]/);
+      expect(await topic.checkTail()).toBe(2);
+    });
+
+    test("turns the pages of a search in the order of time, and keeps the focus", async () => {
+      const topic = await create("sought", 12);
+      const numbers = Array.from({ length: 400 }, (_, nth) => nth);
+      await topic.append(
+        numbers.map((n) => ({
+          key: `${n}`,
+          value: n % 2 ? "no" : `hit ${n}`,
+          createdMs: 1000 + n,
+        })),
+      );
+      const { page, click, fill, sees } = await open(
+        `#/topics/${topic.name}?from=begin&search=hit`,
+        { viewport },
+      );
+      const shows = (first: number) =>
+        expect
+          .poll(() => page.locator(".record td:nth-child(5)").allTextContents(), PATIENCE)
+          .toEqual(numbers.slice(first, first + 50).map((n) => `hit ${2 * n}`));
+      const focus = () =>
+        page.evaluate("document.activeElement.ariaLabel ?? document.activeElement.textContent");
+      await shows(0);
+      await click("button", "Newer");
+      await shows(50);
+      expect(await focus()).toBe("Newer");
+      await click("button", "Older");
+      await sees("hit 0");
+      expect(await page.locator(".record").first().textContent()).toContain("hit 98");
+      const saved = page.waitForEvent("download");
+      await click("button", "Download list");
+      await saved;
+      expect(await focus()).toBe("Download list");
+      await fill("Offset or time", "1d");
+      await page.keyboard.press("Enter");
+      await shows(0);
+      expect(await focus()).toBe("Offset or time");
+    });
+
+    test("replays only the letters of its question, and has a letter's buttons in view", async () => {
+      const { name } = await create("calls");
+      await cluster.client.createTopic(`${name}-dead`);
+      await cluster.client.group("web").commit(name, 0);
+      await addLetters(name, [0, 1, 2, 3], "at frame\n".repeat(60));
+      const { page, user, click, sees } = await open(`#/topics/${name}-dead`, { viewport });
+      user.whileAsked = () => addLetters(name, [4, 5, 6]);
+      await click("button", "Replay");
+      await sees("Replayed: 4 letters");
+      await expect
+        .poll(() => page.getByRole("cell", { name: "waiting" }).count(), PATIENCE)
+        .toBe(3);
+      await page.locator(".record").first().click();
+      await page.evaluate("scrollTo(0, 0)");
+      const box = await page.getByRole("button", { name: "Discard" }).boundingBox();
+      expect(box?.y).toBeLessThan(viewport.height / 2);
+
+      const source = await open(`#/topics/${name}`, { viewport });
+      source.user.answer = null;
+      await source.click("button", "Delete topic");
+      await expect
+        .poll(() => source.user.questions[0], PATIENCE)
+        .toContain(`letters of ${name} wait in ${name}-dead`);
+    });
+
+    test("refuses times that never were, and says what a reset does", async () => {
+      const topic = await create("timed");
+      await topic.append(["a", "b", "c"].map((value) => ({ value })));
+      await cluster.client.group(topic.name).commit(topic.name, 2);
+      const { page, user, click, fill, sees } = await open(`#/groups/${topic.name}`, {
+        viewport,
+        timezoneId: "Europe/Paris",
+      });
+      const refusals = {
+        "2027-02-31": 'no such time as "2027-02-31"',
+        "2026-03-29 02:30": 'no such time as "2026-03-29',
+        "2999-01-01": "in the future",
+        noon: "Enter begin, end, an offset, 2026-01-31 12:00",
+      };
+      for (const [to, refusal] of Object.entries(refusals)) {
+        await fill("New position", to);
+        await click("button", "Reset group");
+        await sees(refusal);
+      }
+      await fill("New position", "2020-01-31 12:00");
+      await click("button", "Reset group");
+      await sees("Reset.");
+      expect(user.questions).toEqual([
+        expect.stringMatching(
+          /to 2020-01-31 12:00:00 \(Europe\/Paris\)\?\s+This skips no records, and repeats up to 2 records/,
+        ),
+      ]);
+
+      await page.getByRole("link", { name: topic.name }).click();
+      await fill("Offset or time", "2027-02-31 12:00");
+      await click("button", "Go");
+      await sees("no such time");
+      await fill("Offset or time", "18:59");
+      await click("button", "Go");
+      await expect.poll(() => page.url()).toMatch(/from=[\d-]+T1[67]:59:00.000Z$/);
+    });
+
+    test("shows control characters, and keeps right-to-left text in its place", async () => {
+      const topic = await create("scripts");
+      const unsafe = Array.from({ length: 0xffff }, (_, code) => String.fromCharCode(code + 1))
+        .filter((one) => UNSAFE_CHARACTER.test(one) && !"\t\n".includes(one))
+        .join("");
+      const headers = [{ name: "a\u202eb", value: unsafe }];
+      await topic.append([{ key: "x\u202ey", value: '["אחד","שתיים"]', headers }]);
+      const { page, sees } = await open(`#/topics/${topic.name}?offset=0`, { viewport });
+      await sees("Download value");
+      const facts = await page.locator("dl").textContent();
+      expect(facts).toContain("x\\u202eya\\u202eb:\\u0001");
+      expect(facts).not.toMatch(UNSAFE_CHARACTER);
+      const findLeft = async (word: string) =>
+        (await page.locator(".record").getByText(word, { exact: true }).boundingBox())?.x ??
+        Number.NaN;
+      expect(await findLeft("אחד")).toBeLessThan(await findLeft("שתיים"));
+    });
+
+    test("keeps figures in view beside long names", async () => {
+      const topic = await create("n".repeat(65));
+      await topic.append([{ value: "x" }]);
+      await cluster.client.group(topic.name).commit(topic.name, 0);
+      const { page, sees } = await open("#/", { viewport });
+      const links = page.getByRole("link", { name: topic.name });
+      await links.nth(1).waitFor();
+      await sees("healthy");
+      expect(await findCutOff(page)).toEqual([]);
+      await links.nth(1).click();
+      await page.getByRole("button", { name: "Reset group" }).waitFor();
+      expect(await findCutOff(page)).toEqual([]);
+    });
   });
+
+  test("drops deleted records from a list that follows", async () => {
+    await cluster.client.createTopic("short");
+    await cluster.client.topic("short").append([{ value: "goes" }, { value: "stays" }]);
+    const { page, sees } = await open("#/topics/short");
+    await sees("goes");
+    await cluster.client.topic("short").trim(1);
+    await sees("1 record.");
+    expect(await page.locator(".record").textContent()).toContain("stays");
+  });
+
+  test("says that a group is missing, and does not go on loading", async () => {
+    const { page } = await open("#/groups/nobody");
+    await page.getByRole("alert").waitFor();
+    expect(await page.getByText("Loading…").isVisible()).toBe(false);
+  });
+
+  test("shows members that are down, marks old figures, and recovers", async () => {
+    const { page, sees } = await open();
+    const count = (name: string) =>
+      expect.poll(() => page.getByRole("cell", { name, exact: true }).count(), PATIENCE);
+    await count("healthy").toBe(3);
+    await cluster.kill("n3");
+    expect(await page.getByRole("row", { name: "no answer" }).last().textContent()).toContain("n3");
+    await cluster.kill("n2");
+    await count("no leader").toBe(1);
+    await cluster.kill("n1");
+    await count("no answer").toBe(3);
+    await count("leader").toBe(0);
+    await page.locator("section", { hasText: "Create topic" }).getByText("Old figures").waitFor();
+    await Promise.all(["n1", "n2", "n3"].map((name) => cluster.restart(name)));
+    await count("healthy").toBe(3);
+    await expect.poll(() => page.getByText("Old figures").count(), PATIENCE).toBe(0);
+    await sees("leader");
+  }, 180_000);
 });

@@ -86,7 +86,7 @@ test("the commands and the console of the page reach the broker", async () => {
     ${list}
     ${serve} > printed 2>&1 &
     until grep -q token printed; do sleep 1; done
-    ask() { curl -s -d '{}' -H "authorization: Bearer $1" http://127.0.0.1:8080/api/members; echo; }
+    ask() { curl -s -d '{}' -H "authorization: Bearer $1" http://127.0.0.1:8080/api/cluster; echo; }
     ask wrong; ask "$(sed -n 's/.*#token=//p' printed)"
     docker compose down`);
   expect(output).toMatch(/^orders\s.*Open the address.*PLAINTEXT:\/\/localhost:9092/ms);

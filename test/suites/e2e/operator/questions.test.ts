@@ -29,10 +29,15 @@ const wordsOf = (line: string) => [
 ];
 const run = (line: string) => cairn(wordsOf(line));
 
-async function atTerminal(line: string, answer: string) {
+async function atTerminal(
+  line: string,
+  answer: string,
+  meanwhile = async (): Promise<unknown> => null,
+) {
   const command = [process.execPath, mainFile, ...wordsOf(line)].join(" ");
   const session = new Running("script", ["-qec", command, "/dev/null"], { openInput: "" });
   await session.says(/\[y\/N]/);
+  await meanwhile();
   session.child.stdin?.write(`${answer}\n`);
   return session.ended;
 }
@@ -224,3 +229,63 @@ test("letters return to the group that failed, and a group goes with the helpers
   expect((await run("groups delete shipping --with-helpers --yes")).code).toBe(0);
   expect([await helpers(), await client.listGroups()]).toEqual([["jobs"], []]);
 }, 120_000);
+
+test.skipIf(!hasTerminal)(
+  "a reset counts its records, and skips none that arrive during the question",
+  async () => {
+    await fill("clicks", 7);
+    const group = cluster.client.group("counters");
+    await group.commit("clicks", 2);
+    const reset = "groups reset counters --topic clicks --to";
+    const { stdout } = await atTerminal(`${reset} end`, "y", () => fill("clicks", 3));
+    expect(stdout).toContain("skips up to 5 records, and repeats no records");
+    for (const [to, why] of [
+      ["2027-02-31", "expected an offset"],
+      ["2999-01-01", "in the future"],
+    ])
+      expect(await run(`${reset} ${to} --yes`)).toMatchObject({
+        code: 64,
+        stderr: expect.stringContaining(`${why}`),
+      });
+    expect(await group.committed("clicks")).toEqual([7]);
+  },
+  120_000,
+);
+
+test.skipIf(!hasTerminal)(
+  "an abort spares a transaction that begins during the question",
+  async () => {
+    const { client } = cluster;
+    await client.createTopic("paid");
+    const begin = async () => {
+      const [begun, end] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const ended = client.transaction(
+        async (tx) => {
+          await tx.topic("paid").append([{ value: "x" }]);
+          begun.resolve();
+          await end.promise;
+        },
+        { timeoutMs: 120_000 },
+      );
+      await begun.promise;
+      return () => {
+        end.resolve();
+        return ended;
+      };
+    };
+    let commit = await begin();
+    const [first] = await client.listTransactions();
+    const abort = `transactions abort ${first?.id}`;
+    const { stdout } = await atTerminal(abort, "y", async () => {
+      await commit();
+      commit = await begin();
+    });
+    expect(stdout).toMatch(/paid\/0 at 0.*has ended/s);
+    expect(await run(`${abort} --serial ${first?.serial} --yes`)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("has ended"),
+    });
+    await commit();
+  },
+  120_000,
+);
