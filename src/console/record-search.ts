@@ -9,6 +9,8 @@ export type RecordTest = (record: TopicRecord) => boolean;
 const ESCAPES = /\\(?:u[\da-f]{4}|[\\/])/gi;
 /** Setting this bit makes an ASCII letter lower case, and leaves a digit as it is. */
 const LOWER = 0x20;
+/** PERF: beyond this size, a copy and a native search are quicker than a loop. */
+const LOOP_BYTES_MAX = 512;
 
 /**
  * Finds a text as it is displayed or as it is stored. Case does not matter, nor do JSON's escapes, nor
@@ -68,7 +70,9 @@ function sieveFor(word: string): (bytes: Uint8Array) => boolean {
   const last = wanted.length - 1;
   const steps = new Int32Array(256).fill(wanted.length);
   for (const [at, byte] of wanted.subarray(0, last).entries()) steps[byte] = last - at;
+  const pattern = new RegExp(word, "i");
   return (bytes) => {
+    if (bytes.length > LOOP_BYTES_MAX) return pattern.test(bufferOf(bytes).toString("latin1"));
     for (
       let end = last;
       end < bytes.length;
