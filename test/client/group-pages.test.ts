@@ -37,3 +37,26 @@ test("a group on a later page is not beyond the end of a topic that has grown", 
     [30, 30],
   ]);
 });
+
+test("the pages of one group become one description", async () => {
+  const part = (name: string, topic: string, partition: number) => {
+    const offsets = [{ partition: { topic, partition }, offset: 7 }];
+    return { name, topics: [topic], members: [], offsets };
+  };
+  const pages = [
+    { groups: [part("deleted", "a", 0)], next: "deleted", nextPartition: 2 },
+    { groups: [part("g", "b", 1)], next: "g", nextPartition: 4 },
+    { groups: [part("g", "a", 0), part("h", "a", 1)], next: "", nextPartition: 0 },
+  ];
+  const partitions = Array(2).fill({ startOffset: 0, endOffset: 9 });
+  const answer = async (path: string) =>
+    path.endsWith("ListTopics") ? { topics: [{ partitions }] } : pages.shift();
+  const call = <Result>(made: Call<Result>) => made.attempt({ call: answer } as never, 0);
+  const groups = await Array.fromAsync(describeGroups({ call }, ""));
+  expect(
+    groups.map(({ name, positions }) => [name, positions.map(({ offset }) => offset)]),
+  ).toEqual([
+    ["g", [7, null, null, 7]],
+    ["h", [null, 7]],
+  ]);
+});

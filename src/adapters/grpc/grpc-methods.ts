@@ -356,7 +356,7 @@ function groupMethods({ groups, slices }: LogService): Methods<Of<"cairn.v1.Grou
         (each) => ({ partition: each, offset: each.offset, metadata: each.metadata }),
         showGroup,
       );
-      return { groups: shown, next: page.next };
+      return { groups: shown, next: page.next, nextPartition: page.nextPartition };
     },
   };
 }

@@ -459,7 +459,8 @@ export async function* describeGroups(
     bounds.set(topic, found?.topics[0]?.partitions ?? []);
   };
   let hasAll = false;
-  for await (const groups of listGroupPages(client, name, signal)) {
+  let unfinished: GatheredGroup | undefined;
+  for await (const { groups, next, nextPartition } of listGroupPages(client, name, signal)) {
     const wanted = findStaleTopics(groups, bounds);
     if (wanted.size > LOOKUPS_MAX && !hasAll) {
       for await (const topic of iterateTopics(client, signal))
@@ -467,8 +468,10 @@ export async function* describeGroups(
       hasAll = true;
     } else for (const topic of wanted) await lookUp(topic);
     for (const group of groups) {
-      const members = group.members.map(({ id, instance, topics }) => ({ id, instance, topics }));
-      yield { name: group.name, members, positions: positionsOf(group, bounds) };
+      // An unfinished group that was deleted meanwhile is left out.
+      const gathered = gatherGroup(group, unfinished?.name === group.name ? unfinished : undefined);
+      unfinished = nextPartition > 0 && group.name === next ? gathered : undefined;
+      if (unfinished === undefined) yield describeGroup(gathered, bounds);
     }
   }
 }
@@ -488,21 +491,31 @@ function ifDeleted(error: unknown): undefined {
   if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
 }
 
-function positionsOf(
-  { topics, members, offsets }: ListedGroup,
-  bounds: BoundsByTopic,
-): GroupPosition[] {
-  const keyOf = (place: { topic: string; partition: number } | null) =>
-    `${place?.topic}/${place?.partition}`;
-  const next = new Map(offsets.map(({ partition, offset }) => [keyOf(partition), offset]));
-  const owners = new Map(
-    members.flatMap(({ id, partitions }) => partitions.map((place) => [keyOf(place), id] as const)),
-  );
-  return topics.toSorted().flatMap((topic) =>
+/** A group with what its pages have said so far. */
+interface GatheredGroup extends Pick<ListedGroup, "name" | "members"> {
+  /** By topic and partition. */
+  readonly offsets: Map<string, number[]>;
+}
+
+function gatherGroup(part: ListedGroup, before: GatheredGroup | undefined): GatheredGroup {
+  const offsets = before?.offsets ?? new Map<string, number[]>();
+  for (const topic of part.topics) offsets.getOrInsert(topic, []);
+  for (const { partition: place, offset } of part.offsets)
+    if (place !== null) offsets.getOrInsert(place.topic, [])[place.partition] = offset;
+  return { name: part.name, members: part.members, offsets };
+}
+
+function describeGroup(group: GatheredGroup, bounds: BoundsByTopic): GroupDescription {
+  const owners = new Map<string, string[]>();
+  for (const { id, partitions } of group.members)
+    for (const { topic, partition } of partitions) owners.getOrInsert(topic, [])[partition] = id;
+  const positions = [...group.offsets.keys()].sort().flatMap((topic) =>
     (bounds.get(topic) ?? []).map(({ startOffset, endOffset }, partition) => {
-      const key = keyOf({ topic, partition });
-      const [offset, member] = [next.get(key) ?? null, owners.get(key) ?? null];
+      const offset = group.offsets.get(topic)?.[partition] ?? null;
+      const member = owners.get(topic)?.[partition] ?? null;
       return { topic, partition, offset, member, startOffset, endOffset };
     }),
   );
+  const members = group.members.map(({ id, instance, topics }) => ({ id, instance, topics }));
+  return { name: group.name, members, positions };
 }

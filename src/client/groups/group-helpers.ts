@@ -344,8 +344,8 @@ export class GroupHelpers {
     const named = await orElse(findGroup(this.client, owner, signal), undefined);
     if (named !== undefined) return named;
     for await (const page of listGroupPages(this.client, "", signal)) {
-      const hashed = page.find(({ name }) => ownerOf(name) === owner);
-      if (hashed !== undefined) return hashed;
+      const hashed = page.groups.find(({ name }) => ownerOf(name) === owner);
+      if (hashed !== undefined) return findGroup(this.client, hashed.name, signal);
     }
     return undefined;
   }

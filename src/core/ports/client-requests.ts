@@ -172,6 +172,8 @@ export type ClientRequest =
       readonly names: readonly string[] | null;
       /** The `next` of the previous answer. */
       readonly from?: string;
+      /** Lets an answer end within a group: 0, or the `nextPartition` of the previous answer. */
+      readonly fromPartition?: PartitionId;
       /** Asks only for the offsets in these topics. Absent: for all. */
       readonly offsetsIn?: readonly string[];
       /** Asks for `live`. A member that does not lead refuses. */
@@ -350,6 +352,8 @@ export type Answer =
       readonly groups: readonly GroupInfo[];
       /** A long list comes in pages, sorted by name. The next one begins with this group. */
       readonly next?: string;
+      /** The group `next` is unfinished, and its offsets continue with this partition. */
+      readonly nextPartition?: PartitionId;
       /** By name: the groups that have members now. */
       readonly live?: ReadonlyMap<string, GroupDescription>;
     }
@@ -474,6 +478,8 @@ export interface ProducerInfo {
   readonly nextSequence: number;
   /** The log time of its last batch. */
   readonly lastTimestamp: WallMs;
+  /** Where its open transaction begins in the partition; null if it has none there. */
+  readonly openOffset: Offset | null;
 }
 
 /** The position of a consumer. */

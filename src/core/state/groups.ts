@@ -102,6 +102,11 @@ export class GroupView {
     return this.#offsets.committedValues;
   }
 
+  /** The offsets that the group has in these partitions. */
+  findOffsets(partitions: Iterable<PartitionId>): GroupOffset[] {
+    return [...partitions].flatMap((id) => this.#offsets.committed(id) ?? []);
+  }
+
   offsetOf(partition: PartitionId): Offset | null {
     return this.#offsets.committed(partition)?.offset ?? null;
   }

@@ -24,6 +24,8 @@ interface Slot<Key, Value> extends Link<Value> {
 
 interface Table<Key, Value> {
   readonly slots: Map<Key, Slot<Key, Value>>;
+  /** Null unless the table is also read by part. */
+  readonly parts: Parts<Key, Value> | null;
   /** The order of use to which a value belongs. */
   orderOf(value: Value): UseOrder<Value> | null;
   /** Estimates the memory of a value. */
@@ -34,6 +36,12 @@ interface Table<Key, Value> {
   committedSize: number;
   /** Cached until the next commit of a change. */
   committedValues: readonly Value[] | null;
+}
+
+/** The slots of a table by a number that follows from their keys. */
+interface Parts<Key, Value> {
+  readonly slots: Map<number, Set<Slot<Key, Value>>>;
+  getPart(key: Key): number;
 }
 
 interface Change<Key = unknown, Value = unknown> {
@@ -164,10 +172,21 @@ function setCommitted(slot: Slot<unknown, unknown>, value: unknown): void {
   slot.committed = value;
 }
 
+function addToPart<Key, Value>(parts: Parts<Key, Value>, slot: Slot<Key, Value>): void {
+  const part = parts.getPart(slot.key);
+  parts.slots.set(part, (parts.slots.get(part) ?? new Set()).add(slot));
+}
+
 /** The key has only one value left. */
 function settle(slot: Slot<unknown, unknown>): void {
   slot.lastChange = null;
-  if (slot.latest === undefined) slot.table.slots.delete(slot.key);
+  if (slot.latest !== undefined) return;
+  const { slots, parts } = slot.table;
+  slots.delete(slot.key);
+  if (parts === null) return;
+  const part = parts.getPart(slot.key);
+  const others = parts.slots.get(part);
+  if (others?.delete(slot) && others.size === 0) parts.slots.delete(part);
 }
 
 /** A map that can be read as of any entry that was not released. Its order differs between nodes. */
@@ -175,15 +194,20 @@ export class VersionedMap<Key, Value> {
   readonly #history: History;
   readonly #table: Table<Key, Value>;
 
-  /** `orderOf` keeps values in an order of use. The results of both functions must never change for a value. */
+  /**
+   * `orderOf` keeps values in an order of use, and `getPart` allows `committedIn`. The results of
+   * these functions must never change.
+   */
   constructor(
     history: History,
     orderOf: Table<Key, Value>["orderOf"] = unordered,
     weigh: Table<Key, Value>["weigh"] = weightless,
+    getPart?: Parts<Key, Value>["getPart"],
   ) {
     this.#history = history;
     this.#table = {
       slots: new Map(),
+      parts: getPart === undefined ? null : { slots: new Map(), getPart },
       orderOf,
       weigh,
       bytes: 0,
@@ -222,6 +246,11 @@ export class VersionedMap<Key, Value> {
     return this.#table.slots.get(key)?.committed;
   }
 
+  /** The committed values of one part, unsorted. */
+  committedIn(part: number): Value[] {
+    return [...(this.#table.parts?.slots.get(part) ?? [])].flatMap((slot) => slot.committed ?? []);
+  }
+
   values(index: LogIndex = LATEST): Value[] {
     const values: Value[] = [];
     for (const slot of this.#table.slots.values()) {
@@ -255,6 +284,7 @@ export class VersionedMap<Key, Value> {
         newer: null,
       };
       table.slots.set(key, slot);
+      if (table.parts !== null) addToPart(table.parts, slot);
     }
     this.#history.record(slot, value);
   }

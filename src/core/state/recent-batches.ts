@@ -15,6 +15,10 @@ export function producerKey(id: number, partition: PartitionId): ProducerKey {
   return String.fromCharCode(partition, partition >>> 16, id, id >>> 16, high, high >>> 16);
 }
 
+export function readPartition(key: ProducerKey): PartitionId {
+  return (key.charCodeAt(0) + key.charCodeAt(1) * 0x1_0000) as PartitionId;
+}
+
 /** A batch in the log. */
 export interface AcceptedBatch {
   readonly sequence: number;

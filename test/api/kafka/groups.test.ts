@@ -91,7 +91,14 @@ test("both APIs show a classic group, from its first member to its deletion", as
     members: [{ clientId: "app", clientHost: "/127.0.0.1", memberAssignment: assignment }],
   });
   expect(
-    await run(service.groups.list(root, { name: "g", consistency: "local", from: null })),
+    await run(
+      service.groups.list(root, {
+        name: "g",
+        consistency: "local",
+        from: null,
+        fromPartition: null,
+      }),
+    ),
   ).toMatchObject({
     groups: [
       { topics: ["wages"], members: [{ id: me.memberId, partitions: [{ id: 3 }, { id: 4 }] }] },
@@ -139,7 +146,7 @@ test("a negative offset is stored for Kafka's clients, and is none for Cairn's",
     { partitions: [{ committedOffset: -2, metadata: "reset" }, { committedOffset: 4 }] },
   ]);
   const listed = await run(
-    service.groups.list(root, { name: "g", consistency: "local", from: null }),
+    service.groups.list(root, { name: "g", consistency: "local", from: null, fromPartition: null }),
   );
   expect(listed).toMatchObject({ groups: [{ offsets: [{ partition: 1, offset: 4 }] }] });
   const offsets = [

@@ -33,8 +33,8 @@ async function start() {
     const terms = { ...ME, topics: wanted, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 1000 };
     return beat(root, (await run(groups.join(root, terms))) as Membership);
   };
-  const list = (caller: Caller, from: string | null = null) =>
-    run(groups.list(caller, { name: "", consistency: "local", from }));
+  const list = (caller: Caller, from: string | null = null, fromPartition: number | null = null) =>
+    run(groups.list(caller, { name: "", consistency: "local", from, fromPartition }));
   return { service, host, run, commit, beat, join, list };
 }
 
@@ -99,6 +99,28 @@ test("a long list comes in pages", async () => {
     ["kl", ""],
     ["abcdefghijkl", ""],
   ]);
+});
+
+test("a page ends within a large group, if the client allows that and may see the group", async () => {
+  const { service, run, commit, list } = await start();
+  for (let nth = 0; nth < 12; nth++) {
+    await run(service.topics.create(root, { name: `t${nth}`, partitions: 1000, settings: {} }));
+    const places = Array.from({ length: 1000 }, (_, at) => byId(5 + 1000 * nth + at));
+    await commit(root, places.reverse(), 0, "big");
+  }
+  await commit(root, [byId(1)]);
+  const page = async (...words: Parameters<typeof list>) => {
+    const answer = await list(...words);
+    if (answer.kind === "fault") return expect.unreachable(answer.fault.code);
+    const groups = answer.groups.map(
+      ({ name, offsets }) => `${name} ${offsets[0]?.id}+${offsets.length}`,
+    );
+    return [groups, answer.next, answer.nextPartition];
+  };
+  expect(await page(root, "", 0)).toEqual([["big 5+10000"], "big", 10_005]);
+  expect(await page(root, "big", 10_005)).toEqual([["big 10005+2000", "g 1+1"], "", 0]);
+  expect((await page(root, ""))[0]).toEqual(["big 5+12000"]);
+  expect(await page(clerk, "", 0)).toEqual([["g 1+1"], "", 0]);
 });
 
 test("a member that is behind does not say that a cursor is missing", async () => {

@@ -38,6 +38,33 @@ test("after any changes and truncations, the values are in the order of their en
   );
 });
 
+test("after any changes and truncations, each part has its committed values", async () => {
+  const step = fc.record({
+    key: fc.nat(7),
+    isGone: fc.boolean(),
+    cut: fc.nat(9),
+    commits: fc.nat(4),
+  });
+  await fc.assert(
+    fc.property(fc.array(step, { size: "large" }), (steps) => {
+      const history = new History();
+      const map = new VersionedMap<number, number>(history, undefined, undefined, (key) => key % 3);
+      for (const { key, isGone, cut, commits } of steps) {
+        const index = (history.end + 1) as LogIndex;
+        history.begin(index);
+        map.set(key, isGone ? undefined : 9 * index + key);
+        if (cut < 3) history.truncate(Math.max(index - cut, history.committed + 1) as LogIndex);
+        if (commits < 2) history.commit(history.end);
+        if (commits === 0) history.release(history.end);
+        for (const part of [0, 1, 2])
+          expect(new Set(map.committedIn(part))).toEqual(
+            new Set(map.committedValues.filter((value) => value % 3 === part)),
+          );
+      }
+    }),
+  );
+});
+
 test("idle time is exact across the last 63 gaps, and earlier ones count", () => {
   const history = new History();
   const clock = new IdleClock(history, new SettingTable(history, { "offsets-expiry-ms": 80 }));

@@ -3,7 +3,13 @@
 // to the node.
 
 import type { Fault } from "../../../core/base/faults.ts";
-import { type Micros, millis, type Offset, type PartitionId } from "../../../core/base/ids.ts";
+import {
+  DEFAULT_PARTITION,
+  type Micros,
+  millis,
+  type Offset,
+  type PartitionId,
+} from "../../../core/base/ids.ts";
 import { nameAfter } from "../../../core/base/names.ts";
 import {
   type GroupCommit,
@@ -40,6 +46,7 @@ type Groups = {
   readonly kind: "groups";
   readonly groups: readonly GroupInfo[];
   readonly next: string;
+  readonly nextPartition: number;
 };
 type Found = Extract<Answer, { kind: "partitions" }>["partitions"];
 
@@ -229,19 +236,17 @@ export class GroupRequests {
   }
 
   async #list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
-    const { name, consistency, from } = request;
+    const { name, consistency, from, fromPartition } = request;
     const refused = name === "" ? null : this.#refusal(caller, name, "describe");
     const fault = refused ?? (await this.#node.freshen(caller, consistency));
     if (fault !== null) return { kind: "fault", fault };
     const names = name === "" ? null : [name];
     const groups: GroupInfo[] = [];
     let next: string | undefined = from ?? "";
+    let partition = fromPartition as PartitionId | null;
     do {
-      const answer: Answer = await this.#node.ask(caller, {
-        kind: "read-groups",
-        names,
-        from: next,
-      });
+      const page = { from: next, ...(partition !== null && { fromPartition: partition }) };
+      const answer: Answer = await this.#node.ask(caller, { kind: "read-groups", names, ...page });
       if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
       const visible = await this.#access.keepAllowed(
         caller,
@@ -251,9 +256,14 @@ export class GroupRequests {
       );
       if ("code" in visible) return { kind: "fault", fault: visible };
       groups.push(...visible);
-      next = answer.next;
+      const { nextPartition } = answer;
+      if (nextPartition !== undefined && visible.at(-1)?.name === answer.next)
+        return { kind: "groups", groups, next: answer.next as string, nextPartition };
+      // The rest of a group that the client may not see is skipped.
+      next = nextPartition === undefined ? answer.next : nameAfter(answer.next as string);
+      partition &&= DEFAULT_PARTITION;
       if (next !== undefined) await this.#node.slices.pause();
-    } while (next !== undefined && (from === null || groups.length === 0));
+    } while (names === null && next !== undefined && (from === null || groups.length === 0));
     if (name !== "" && groups.length === 0) {
       return { kind: "fault", fault: { code: "group-not-found", group: name } };
     }
@@ -261,6 +271,7 @@ export class GroupRequests {
       kind: "groups",
       groups,
       next: next === undefined ? "" : nameAfter(groups.at(-1)?.name ?? ""),
+      nextPartition: 0,
     };
   }
 

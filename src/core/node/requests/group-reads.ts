@@ -3,7 +3,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { firstByName } from "../../base/names.ts";
-import { CONSUMER_TYPE } from "../../entries/groups.ts";
+import { CONSUMER_TYPE, type GroupOffset } from "../../entries/groups.ts";
 import type { GroupDescription } from "../../groups/group-requests.ts";
 import type {
   Answer,
@@ -24,7 +24,7 @@ export function groupsAnswer(
   request: Extract<ClientRequest, { kind: "read-groups" }>,
   leader?: { describe(group: string): GroupDescription | null },
 ): Answer {
-  const { requestId, names, from = "", isLive, offsetsIn } = request;
+  const { requestId, names, from = "", fromPartition, isLive, offsetsIn } = request;
   const groups: GroupInfo[] = [];
   const live = new Map<string, GroupDescription>();
   const answer = { kind: "groups", requestId, groups, ...(isLive ? { live } : {}) } as const;
@@ -35,13 +35,15 @@ export function groupsAnswer(
     if (described?.members.length) live.set(name, described);
     const view = state.groups.view(name, state.committed.timestamp);
     if (view === null) continue;
-    const selected = { group: view.group, offsets: selectOffsets(state, view, offsetsIn) };
-    const info = infoOf(state, selected);
-    groups.push(info);
-    weight += info.offsets.reduce(
-      (sum, { metadata }) => sum + metadata.length / 64,
-      weightOf(selected),
-    );
+    const wanted = selectOffsets(state, view, offsetsIn);
+    const { offsets, nextPartition } =
+      fromPartition === undefined
+        ? { offsets: wanted }
+        : takeOffsets(wanted, name === from ? fromPartition : 0);
+    const selected = { group: view.group, offsets };
+    groups.push(infoOf(state, selected));
+    if (nextPartition !== undefined) return { ...answer, next: name, nextPartition };
+    weight += weightOf(selected);
   }
   return answer;
 }
@@ -56,7 +58,27 @@ function selectOffsets(
 ): Selected["offsets"] {
   if (names === undefined) return view.offsets;
   const wanted = new Set(names.values().flatMap((name) => topics.partitionsOf(name)));
-  return wanted.size === 0 ? [] : view.offsets.filter(({ partition }) => wanted.has(partition));
+  return view.findOffsets(wanted);
+}
+
+/** Returns at most a page of the offsets from a partition on, and where the others begin. */
+function takeOffsets(
+  all: Selected["offsets"],
+  from: number,
+): { readonly offsets: Selected["offsets"]; readonly nextPartition?: PartitionId } {
+  const rest = all.filter(({ partition }) => partition >= from);
+  rest.sort((a, b) => a.partition - b.partition);
+  let weight = 0;
+  for (const [at, offset] of rest.entries()) {
+    if (weight >= PAGE_WEIGHT)
+      return { offsets: rest.slice(0, at), nextPartition: offset.partition };
+    weight += weighOffset(offset);
+  }
+  return { offsets: rest };
+}
+
+function weighOffset({ metadata }: GroupOffset): number {
+  return 1 + metadata.length / 64;
 }
 
 export function topicsAnswer(
@@ -100,7 +122,7 @@ export function partitionsAnswer(
 
 /** About the number of items in a description of the group. */
 function weightOf({ group, offsets }: Selected): number {
-  let weight = 1 + offsets.length;
+  let weight = offsets.reduce((sum, offset) => sum + weighOffset(offset), 1);
   for (const { topics, partitions } of group.generation.members)
     weight += 1 + topics.length + partitions.length;
   return weight;

@@ -1,6 +1,12 @@
 // What clients read about transactions. Any member answers, from its committed state.
 
-import type { Answer, ClientRequest, TransactionInfo } from "../../ports/client-requests.ts";
+import type { PartitionId } from "../../base/ids.ts";
+import type {
+  Answer,
+  ClientRequest,
+  ProducerInfo,
+  TransactionInfo,
+} from "../../ports/client-requests.ts";
 import type { State } from "../../state/state.ts";
 import type { TransactionalProducer } from "../../state/transactions/checkpoint.ts";
 import { placesOf } from "./group-reads.ts";
@@ -25,8 +31,15 @@ export function transactionsAnswer(
     kind: "transactions",
     requestId,
     transactions,
-    ...(producersIn && { producers: state.producersIn(producersIn) }),
+    ...(producersIn && { producers: [...producersIn].flatMap((id) => listProducers(state, id)) }),
   };
+}
+
+function listProducers(state: State, partition: PartitionId): ProducerInfo[] {
+  return state.producersIn(partition).map(({ id, epoch, nextSequence, lastTimestamp }) => {
+    const openOffset = state.topics.ranges.findOpen(partition, id)?.firstOffset ?? null;
+    return { id, partition, epoch, nextSequence, lastTimestamp, openOffset };
+  });
 }
 
 function infoOf(state: State, producer: TransactionalProducer): TransactionInfo {

@@ -190,24 +190,20 @@ async function producersOf(
 ): Promise<Map<PartitionId, object[]> | null> {
   const answer = await service.node.ask(caller, {
     kind: "read-transactions",
-    ids: null,
-    isOpen: true,
+    ids: [],
     producersIn,
   });
   if (answer.kind !== "transactions") return null;
-  const open = new Map(
-    answer.transactions.map(({ producerId, partitions }) => [producerId, partitions]),
-  );
   const active = new Map<PartitionId, object[]>();
   await service.slices.each(answer.producers ?? [], (producer) => {
-    const { id, partition, epoch, nextSequence, lastTimestamp } = producer;
+    const { id, partition, epoch, nextSequence, lastTimestamp, openOffset } = producer;
     addTo(active, partition, {
       producerId: id,
       producerEpoch: epoch,
       // Sequences wrap at 2^31.
       lastSequence: (nextSequence - 1) & 0x7fff_ffff,
       lastTimestamp,
-      currentTxnStartOffset: open.get(id)?.find((each) => each.id === partition)?.firstOffset ?? -1,
+      currentTxnStartOffset: openOffset ?? -1,
     });
   });
   return active;
