@@ -5,6 +5,7 @@ import type { FootprintFlags } from "./footprint/footprint.ts";
 import type { KafkaFlags } from "./kafka/kafka.ts";
 import { type Row, type Size, table } from "./row.ts";
 import type { TopicsFlags } from "./topics.ts";
+import type { UsesFlags } from "./uses/uses.ts";
 
 /** `only` is null for all parts, else names of `parts`. */
 type Bench = (
@@ -55,6 +56,11 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     what: "each limit of the manual, at a tenth of it, at it and past it, on three nodes with 256 MB; needs Linux",
     load: async () => (await import("./limits/limits.ts")).runLimitsBench,
     parts: async () => Object.keys((await import("./limits/cases.ts")).LIMIT_CASES),
+  },
+  uses: {
+    what: "every feature through every interface, beside a floor or a peer; needs Linux and kcat",
+    load: async () => (await import("./uses/uses.ts")).runUsesBench,
+    parts: async () => (await import("./uses/uses.ts")).USES_PARTS,
   },
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
@@ -116,9 +122,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
   },
 };
 
+const COMPARING = ["cluster", "footprint", "kafka", "small", "start", "uses"];
 const EXIT_USAGE = 64;
 
-interface Options extends TopicsFlags, KafkaFlags, FootprintFlags {
+interface Options extends TopicsFlags, KafkaFlags, FootprintFlags, UsesFlags {
   readonly json: boolean;
   readonly quick: boolean;
   readonly long: boolean;
@@ -142,10 +149,7 @@ async function main(): Promise<void> {
     .option("--quick", "shorter runs, for a first look", false)
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
-    .option(
-      "--against <directory>",
-      "cluster, footprint, kafka, small and start: compare with the build there",
-    )
+    .option("--against <directory>", `${COMPARING.join(", ")}: compare with the build there`)
     .option(
       "--cgroup <directory>",
       "footprint and limits: limit each process in a new cgroup below this one",
@@ -155,9 +159,11 @@ async function main(): Promise<void> {
     .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
     .option(
       "--rounds <n>",
-      "kafka, small, start, and cluster with --against: the readings for each row",
+      "kafka, small, start, uses, and cluster with --against: the readings for each row",
       positive,
     )
+    .option("--seed <text>", "uses only: draws the records (a new one)")
+    .option("--record-bytes <n>", "uses only: the size of records (200, and then 5000)", positive)
     .option("--wait-for <file>", "kafka only: after the warm-up, wait until this file exists")
     .option("--minutes <n>", "topics only: the length of the steady load (15)", positive)
     .option(
@@ -210,8 +216,8 @@ async function wrongUsage(
   { long, against, only }: Options,
 ): Promise<string | null> {
   if (long && bench.hasLong !== true) return `${name} has no long runs`;
-  if (against !== undefined && !["cluster", "footprint", "kafka", "small", "start"].includes(name))
-    return "--against goes with cluster, footprint, kafka, small and start";
+  if (against !== undefined && !COMPARING.includes(name))
+    return `--against goes with ${COMPARING.join(", ")}`;
   const parts = (await bench.parts?.()) ?? [];
   const unknown = only?.split(",").find((part) => !parts.includes(part));
   if (unknown === undefined) return null;

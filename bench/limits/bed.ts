@@ -12,7 +12,7 @@ import { freeAddresses, REPOSITORY } from "../kafka/brokers.ts";
 import { KafkaPool } from "./kafka-pool.ts";
 import type { Cost } from "./probe.ts";
 
-const PROBE_FLAGS = ["--import", import.meta.resolve("./probe.js")];
+export const PROBE_FLAGS: string[] = ["--import", import.meta.resolve("./probe.js")];
 
 export interface BedOptions {
   readonly nodes: number;
@@ -67,11 +67,8 @@ export class Bed {
     await this.#connect();
   }
 
-  /** What the most expensive agent has cost since the last call. Throws if one has ended. */
-  async takeCost(): Promise<Cost> {
-    const costs = await Promise.all(this.agents.processes.map(askForCost));
-    const most = (name: keyof Cost) => Math.max(...costs.map((cost) => cost[name]));
-    return { cpuMs: most("cpuMs"), stepMs: most("stepMs"), peakMiB: most("peakMiB") };
+  takeCost(): Promise<Cost> {
+    return measureProcesses(this.agents.processes);
   }
 
   async findTerm(): Promise<number> {
@@ -107,6 +104,13 @@ export class Bed {
     await this.agents.end();
     rmSync(this.agents.folder, { recursive: true, force: true });
   }
+}
+
+/** Returns what the most expensive process has cost since the last call. Throws if one has ended. */
+export async function measureProcesses(children: readonly ChildProcess[]): Promise<Cost> {
+  const costs = await Promise.all(children.map(askForCost));
+  const most = (name: keyof Cost) => Math.max(...costs.map((cost) => cost[name]));
+  return { cpuMs: most("cpuMs"), stepMs: most("stepMs"), peakMiB: most("peakMiB") };
 }
 
 async function askForCost(child: ChildProcess): Promise<Cost> {

@@ -1,6 +1,7 @@
 // The cases of the benchmark, by the names that docs/reference/failure-model.md#limits gives the limits.
 
 import type { Bed } from "./bed.ts";
+import { SNAPSHOT_BYTES_MAX } from "./large-snapshots.ts";
 import type { LimitCase } from "./loads.ts";
 import { REQUEST_CASES } from "./request-cases.ts";
 import { STATE_CASES } from "./state-only.ts";
@@ -49,4 +50,5 @@ export const CLUSTER_CASES: Readonly<Record<string, LimitCase>> = {
 export const LIMIT_CASES: Readonly<Record<string, { readonly limit: number }>> = {
   ...CLUSTER_CASES,
   ...STATE_CASES,
+  "snapshot-bytes": { limit: SNAPSHOT_BYTES_MAX },
 };

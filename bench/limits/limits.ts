@@ -10,24 +10,16 @@ import { MEMORY_BYTES } from "../footprint/agents.ts";
 import { type Row, readable, row, type Size } from "../row.ts";
 import { Bed } from "./bed.ts";
 import { CLUSTER_CASES, LIMIT_CASES } from "./cases.ts";
+import { visitSnapshots } from "./large-snapshots.ts";
 import type { LimitCase } from "./loads.ts";
 import type { Cost } from "./probe.ts";
+import { PHASES, type Visit } from "./visit.ts";
 
 export interface LimitsFlags {
   readonly json?: boolean;
   readonly cgroup?: string;
 }
 
-type Phase = "a tenth" | "at it" | "past it" | "start";
-
-interface Visit {
-  readonly title: string;
-  reached: number;
-  readonly costs: Partial<Record<Phase, Cost>>;
-  readonly problems: string[];
-}
-
-const PHASES: readonly Phase[] = ["a tenth", "at it", "past it", "start"];
 /** The code of Node.js is resident, but the kernel drops it when memory is short. */
 const CODE_MIB = 48;
 /** A limit in bytes is met only roughly. */
@@ -48,7 +40,8 @@ export async function runLimitsBench(
   for (const [name, { limit }] of Object.entries(LIMIT_CASES)) {
     if (only !== null && !only.includes(name)) continue;
     const each = CLUSTER_CASES[name];
-    if (each === undefined) note(await visitState(name, limit));
+    if (name === "snapshot-bytes") note(await visitEmbedded(name));
+    else if (each === undefined) note(await visitState(name, limit));
     const larger = size === "quick" ? [] : (each?.neededBytes ?? []);
     for (const memoryBytes of each === undefined ? [] : [MEMORY_BYTES].concat(larger)) {
       const nodes = size === "quick" || each?.addressFlag !== undefined ? 1 : 3;
@@ -104,6 +97,12 @@ async function runPhases(each: LimitCase, bed: Bed, visit: Visit): Promise<void>
   await bed.client.append([{ value: "serves" }]);
   const [kept] = await Array.fromAsync(bed.client.read({ from: offset, limit: 1 }));
   if (kept?.text() !== "stays") problems.push("a record is lost");
+}
+
+async function visitEmbedded(title: string): Promise<Visit> {
+  const visit: Visit = { title, reached: 0, costs: {}, problems: [] };
+  await visitSnapshots(visit).catch((error) => visit.problems.push(describeError(error)));
+  return visit;
 }
 
 async function visitState(name: string, limit: number): Promise<Visit> {

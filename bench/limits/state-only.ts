@@ -1,7 +1,7 @@
-// The limits that no client reaches in minutes. This program builds the state alone, takes a checkpoint
-// of it and restores that. It prints both costs: `node state-only.js NAME AMOUNT`.
+// The limits that take 200 GB of objects, or 1,000 running members. This program builds the state alone,
+// takes a checkpoint of it and restores that. It prints both costs: `node state-only.js NAME AMOUNT`.
 
-import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
 import type { MemberId, Offset, PartitionId } from "../../src/core/base/ids.ts";
 import { MEMBERS_MAX, NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
 import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
@@ -13,8 +13,7 @@ import type { Cost } from "./probe.ts";
 
 interface StateCase {
   readonly limit: number;
-  /** Returns the bytes of an embedded state machine. */
-  build(leader: Leader, amount: number): number;
+  build(leader: Leader, amount: number): void;
 }
 
 const OBJECT_TOPICS = 100;
@@ -29,7 +28,6 @@ export const STATE_CASES: Readonly<Record<string, StateCase>> = {
         for (let nth = 1; nth <= count / OBJECT_TOPICS; nth++)
           storeObject(leader, created.name, nth);
       }
-      return 0;
     },
   },
   members: {
@@ -42,10 +40,8 @@ export const STATE_CASES: Readonly<Record<string, StateCase>> = {
       const members = ids.sort().map((id) => ({ id, address: "127.0.0.1:8400" }));
       const roles = { voters: ids.slice(0, 3), learners: ids.slice(3) };
       leader.change({ kind: "membership", membership: { ...NO_MEMBERS, ...roles, members } });
-      return 0;
     },
   },
-  "snapshot-bytes": { limit: 2 ** 30, build: (_, bytes) => bytes },
 };
 
 export function storeObject(leader: Leader, topic: string, nth: number): void {
@@ -76,14 +72,12 @@ if (import.meta.main) {
   const [name = "", amount] = process.argv.slice(2);
   const leader = new Leader(1);
   const { state } = leader;
-  let machineBytes = 0;
   const load = measure(() => {
-    machineBytes = STATE_CASES[name]?.build(leader, Number(amount)) ?? 0;
+    STATE_CASES[name]?.build(leader, Number(amount));
     return checkpointStepMs(state);
   });
-  const machine = freeze(new Uint8Array(machineBytes));
   const start = measure(() => {
-    const bytes = encodeStateAt(state.stateAt(state.committed.index), machine);
+    const bytes = encodeStateAt(state.stateAt(state.committed.index), EMPTY_BYTES);
     if (State.restore(1, state.committed, bytes) === null) throw new Error("it is not restored");
     return 0;
   });
