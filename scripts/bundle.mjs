@@ -8,6 +8,7 @@
 //
 // The package has these bundles in place of the compiled modules.
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import path from "node:path";
 import { writeDeclarations } from "./declarations.mjs";
 
@@ -25,10 +26,14 @@ const INPUTS = [
   "scripts/bundle.mjs",
   "scripts/declarations.mjs",
 ];
-/** These are optional or rarely loaded, or must be the same copy as a tracing SDK's. */
-const OUTSIDE_COMMAND =
-  /^(@aws-sdk\/|@smithy\/|@opentelemetry\/|@peculiar\/|@grpc\/proto-loader|reflect-metadata)/;
+/** These are optional or rarely loaded. */
+const OUTSIDE_COMMAND = /^(@aws-sdk\/|@smithy\/|@peculiar\/|@grpc\/proto-loader|reflect-metadata)/;
 const OUTSIDE_LIBRARY = /^[@a-z][^:]|\.\.\/test\/suites\/mutants\//;
+/** What every command loads is one file. */
+const SHELL = {
+  name: "shell",
+  test: /src[\\/](cli[\\/]commands|terminal[\\/](signals|text-file))\.js$/,
+};
 /**
  * The modules that are started as threads or processes. Each becomes an entry of the library, and
  * finds itself or is found by `new URL("NAME.js", import.meta.url)` in the same folder.
@@ -49,7 +54,9 @@ export async function writeBundles() {
   // sim/start.ts loads sim-main.
   const library = { ...exported, ...programModules(), "sim-main": "sim/main.js" };
   const [command] = await Promise.all([
-    bundle("command", { main: "src/main.js" }, OUTSIDE_COMMAND),
+    bundle("command", { main: "src/main.js" }, OUTSIDE_COMMAND, {
+      codeSplitting: { groups: [SHELL] },
+    }),
     bundle("kafka-tools", { main: "src/cli/kafka-tools/main.js" }, OUTSIDE_COMMAND),
     bundle("library", library, OUTSIDE_LIBRARY),
   ]);
@@ -115,7 +122,11 @@ async function bundle(name, modules, external, format = {}) {
     external,
     cwd: root,
     platform: "node",
-    plugins: [lazyYaml(name), keepModuleUrls(name)],
+    plugins: [
+      lazyYaml(name),
+      keepModuleUrls(name),
+      external === OUTSIDE_COMMAND && ownTracingApi(),
+    ],
     output: { dir, comments: false, minify: false, keepNames: true, ...format },
   });
 }
@@ -139,6 +150,26 @@ function lazyYaml(name) {
       handler: () => (isApart ? { id: `./${fileName}`, external: true } : id),
     },
     load: { filter: { id: /lazy-yaml\.cjs$/ }, handler: () => source },
+  };
+}
+
+/**
+ * Gives the command its own copy of OpenTelemetry's API, whose fifty files take a fifth of a start.
+ * If an SDK was preloaded, the installed copy is used: an SDK ignores a newer API than its own.
+ */
+function ownTracingApi() {
+  const name = "@opentelemetry/api";
+  const id = path.join(dist, "src/tracing-api.cjs");
+  const source = `module.exports = globalThis[Symbol.for("opentelemetry.js.api.1")]
+    ? require("${name}")
+    : require(${JSON.stringify(createRequire(import.meta.url).resolve(name))});`;
+  return {
+    name: "own-tracing-api",
+    resolveId: {
+      filter: { id: /^@opentelemetry\/api$/ },
+      handler: (_, importer) => (importer === id ? { id: name, external: true } : id),
+    },
+    load: { filter: { id: /tracing-api\.cjs$/ }, handler: () => source },
   };
 }
 
