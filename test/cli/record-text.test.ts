@@ -21,11 +21,8 @@ function written(flags: FormatFlags, records: unknown[]) {
 
 test("JSON carries any key, value and headers there and back", async () => {
   const bytes = fc.oneof(fc.uint8Array(), fc.string()).map((each) => Buffer.from(each));
-  const headers = fc.array(fc.record({ name: fc.string(), value: bytes }));
-  const records = fc.record(
-    { key: bytes, value: bytes, headers },
-    { requiredKeys: ["value", "headers"] },
-  );
+  const headers = fc.array(fc.record({ name: fc.string(), value: bytes }), { minLength: 1 });
+  const records = fc.record({ key: bytes, value: bytes, headers }, { requiredKeys: ["value"] });
   await fc.assert(
     fc.property(records, (record) => {
       expect(parsed({ fromJson: true }, written({ json: true }, [record]))).toEqual([

@@ -7,7 +7,7 @@ import type { Caller } from "../../api/service/caller.ts";
 import type { ConsumeSink } from "../../api/service/log-service.ts";
 import type { Responses } from "../../api/service/memory/responses.ts";
 import type { ConsumedRecord } from "../../api/service/reads/records.ts";
-import { isJson } from "./json-text.ts";
+import { isJson } from "../../terminal/json-text.ts";
 import type { Format } from "./rest-requests.ts";
 
 /** A multiple of three, so that the base64 of the slices can be joined. */

@@ -5,7 +5,7 @@ import type { Steps } from "../../api/service/slices.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
-import { isJson, parseScalar, splitArray, splitObject } from "./json-text.ts";
+import { isJson, parseScalar, splitArray, splitObject } from "../../terminal/json-text.ts";
 import {
   BATCH_RECORDS_MAX,
   type Format,

@@ -3,7 +3,9 @@
 import type { ReadRecord, RecordToAppend } from "../../client/client.ts";
 import { parseDate } from "../../core/base/encoding/utc.ts";
 import { isCount } from "../../core/base/ids.ts";
+import type { Writable } from "../../core/base/writable.ts";
 import { withExtras } from "../../core/entries/record-batch.ts";
+import { splitObject } from "../json-text.ts";
 
 /** The latest time that a Date can represent. A compressed batch may claim a later one. */
 const DATE_MS_MAX = 8.64e15;
@@ -72,24 +74,29 @@ export function recordOfJson(line: Uint8Array): PlacedRecord | string {
   const unknown = Object.keys(fields).find((name) => !KNOWN.includes(name));
   if (unknown !== undefined) return `has "${unknown}", which is no field of a record`;
   const headers = [];
-  for (const header of [fields["headers"] ?? []].flat().map(Object) as Fields[]) {
+  const listed = fields["headers"] ?? [];
+  for (const header of (Array.isArray(listed) ? listed : [listed]).map(Object) as Fields[]) {
     const [name, content] = [header["name"], bytesIn(header, "value", "base64")];
     if (typeof name !== "string" || content === null)
       return 'has a header without "name" or "value"';
     headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
   }
   const { isNull, time, partition } = fields;
-  const timeMs = ISO_TIME.test(String(time)) ? parseDate(String(time)) : undefined;
+  const timeMs =
+    time !== undefined && ISO_TIME.test(String(time)) ? parseDate(String(time)) : undefined;
   if (time !== undefined && !isCount(timeMs)) return 'needs "time" like 2026-01-31T12:00:00Z';
   if (partition !== undefined && !isCount(partition)) return 'needs a whole number as "partition"';
   const { createdMs = timeMs } = fields;
   if (isNull !== undefined && typeof isNull !== "boolean") return 'needs true or false as "isNull"';
   if (createdMs !== undefined && !isCount(createdMs)) return 'needs a whole number as "createdMs"';
-  const place = partition === undefined ? {} : { partition };
-  const record = withExtras({ value, headers, ...place }, isNull, createdMs);
-  if ((fields["key"] ?? fields["keyBase64"]) == null) return record;
-  const key = bytesIn(fields, "key", "keyBase64");
-  return key === null ? 'needs a text as "key", or bytes as "keyBase64"' : { key, ...record };
+  const hasKey = (fields["key"] ?? fields["keyBase64"]) != null;
+  const key = hasKey ? bytesIn(fields, "key", "keyBase64") : undefined;
+  if (key === null) return 'needs a text as "key", or bytes as "keyBase64"';
+  // PERF: the client checks a record without `headers` much faster.
+  const record: Writable<PlacedRecord> = key === undefined ? { value } : { key, value };
+  if (headers.length > 0) record.headers = headers;
+  if (partition !== undefined) record.partition = partition;
+  return withExtras(record, isNull, createdMs);
 }
 
 /** Reads a line, and rewrites the other forms that people type or have into that of `jsonOf`. */
@@ -106,7 +113,7 @@ function fieldsOf(line: Uint8Array): Fields | string {
   if ("payload" in fields && "tstype" in fields) fields = fromKcat(fields);
   const { value, headers } = fields;
   if (typeof value === "object" && value !== null)
-    fields = { ...fields, value: sourceOfValue(text) };
+    fields = { ...fields, value: findValueSource(line) };
   const isMap = typeof headers === "object" && headers !== null && !Array.isArray(headers);
   // A single header may stand without its list.
   const isSingle = isMap && "name" in headers && ("value" in headers || "base64" in headers);
@@ -130,21 +137,14 @@ function headerOf([name, value]: readonly [unknown, unknown]): Fields {
 }
 
 /** The object or array under "value" as it was typed. Parsing it would round ids above 2^53. */
-function sourceOfValue(json: string): string {
-  let [depth, name, start, source] = [0, "", 0, ""];
-  for (const { 0: token, index } of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/g)) {
-    if (token.startsWith('"')) {
-      if (depth === 1) name = JSON.parse(token);
-    } else if (token === "{" || token === "[") {
-      if (++depth === 2) start = index;
-    } else if (--depth === 1 && name === "value") source = json.slice(start, index + 1);
-  }
-  return source;
+function findValueSource({ buffer, byteOffset, length }: Uint8Array): Uint8Array | undefined {
+  return new Map(splitObject(Buffer.from(buffer, byteOffset, length))).get("value");
 }
 
 function bytesIn(fields: Fields, textName: string, base64Name: string): Uint8Array | null {
   const [text, base64] = [fields[textName], fields[base64Name]];
   if (typeof text === "string") return Buffer.from(text);
+  if (text instanceof Uint8Array) return text;
   const bytes = Buffer.from(String(base64), "base64");
   return bytes.toString("base64") === base64 ? bytes : null;
 }

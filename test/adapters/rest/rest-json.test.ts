@@ -2,10 +2,10 @@
 
 import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import { isJson, splitArray, splitObject } from "../../../src/adapters/rest/json-text.ts";
 import { parseAppendBody } from "../../../src/adapters/rest/rest-json.ts";
 import { APPEND_RECORDS_MAX } from "../../../src/api/proto/cairn-append.ts";
 import { withoutPauses } from "../../../src/core/state/steps.ts";
+import { isJson, splitArray, splitObject } from "../../../src/terminal/json-text.ts";
 
 const parse = (text: string) => withoutPauses(parseAppendBody(Buffer.from(text), "base64"));
 const parseHeaders = (headers: string) => parse(`{"record":{"headers":${headers}}}`);

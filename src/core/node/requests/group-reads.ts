@@ -3,6 +3,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { firstByName } from "../../base/names.ts";
+import type { Writable } from "../../base/writable.ts";
 import { CONSUMER_TYPE, type GroupOffset } from "../../entries/groups.ts";
 import type { GroupDescription } from "../../groups/group-requests.ts";
 import type {
@@ -149,7 +150,6 @@ export function placesOf({ topics }: State, ids: readonly PartitionId[]): Partit
 }
 
 type OffsetInfo = GroupInfo["offsets"][number];
-type Writable<Type> = { -readonly [Name in keyof Type]: Type[Name] };
 
 function infoOf(state: State, view: Selected): GroupInfo {
   const { name, generation, timestamp } = view.group;

@@ -34,22 +34,39 @@ export function splitArray(json: Buffer): Iterable<Buffer> | null {
 
 /** The string, number, boolean or null in a part of a valid value; undefined for any other. */
 export function parseScalar(json: Buffer): string | number | boolean | null | undefined {
-  return json[0] === OPEN_ARRAY || json[0] === OPEN_OBJECT ? undefined : JSON.parse(`${json}`);
+  return json[0] === OPEN_ARRAY || json[0] === OPEN_OBJECT
+    ? undefined
+    : JSON.parse(json.toString());
 }
 
 function* members(parts: Generator<Buffer>): Generator<[string, Buffer]> {
-  for (const name of parts) yield [JSON.parse(`${name}`), parts.next().value];
+  for (const name of parts) yield [JSON.parse(name.toString()), parts.next().value];
 }
 
 /** Yields the values in the container that opens at `from`. The names of an object count as values. */
 function* splitAt(json: Buffer, from: number): Generator<Buffer> {
   const closing = (json[from] as number) + TO_CLOSING;
   for (let at = skipSpace(json, from + 1); json[at] !== closing;) {
-    const end = skipValue(json, at);
+    const end = skipValidValue(json, at);
     yield json.subarray(at, end);
     at = skipSpace(json, end);
     if (json[at] !== closing) at = skipSpace(json, at + 1);
   }
+}
+
+/** As `skipValue`. PERF: each level of a body is split, and need not be validated again. */
+function skipValidValue(json: Buffer, from: number): number {
+  let [at, depth] = [from, 0];
+  do {
+    const byte = json[at++] as number;
+    if (byte === QUOTE) {
+      while (json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
+      at++;
+    } else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
+    else if (isClosing(byte)) depth--;
+    else if (depth === 0) while (isScalarByte(json[at] ?? 0)) at++;
+  } while (depth > 0);
+  return at;
 }
 
 /** The position after the value that begins at `from`, or INVALID. */
@@ -113,8 +130,11 @@ function skipScalar(bytes: Buffer, from: number): number {
 }
 
 function isScalarByte(byte: number): boolean {
-  const isClosing = byte === OPEN_ARRAY + TO_CLOSING || byte === OPEN_OBJECT + TO_CLOSING;
-  return byte > 0x20 && byte !== COMMA && !isClosing;
+  return byte > 0x20 && byte !== COMMA && !isClosing(byte);
+}
+
+function isClosing(byte: number): boolean {
+  return byte === OPEN_ARRAY + TO_CLOSING || byte === OPEN_OBJECT + TO_CLOSING;
 }
 
 function skipSpace(bytes: Buffer, from: number): number {
