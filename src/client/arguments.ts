@@ -5,6 +5,7 @@ import { types } from "node:util";
 import type { AdminChange } from "../api/proto/rpc-messages.ts";
 import { splitHostPort } from "../core/base/address.ts";
 import { isCount } from "../core/base/ids.ts";
+import type { Writable } from "../core/base/writable.ts";
 import {
   CREATED_MS_MAX,
   type NewRecord,
@@ -63,10 +64,18 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
     const record: RecordInput = records[at];
     // PERF: valid records need no text that names their place.
     const { value, key, headers, isNull, createdMs } = record ?? {};
-    const isPlain = isTextOrBytes(value) && (headers ?? isNull ?? createdMs) === undefined;
-    if (isPlain && key === undefined) all[at] = { value: encoded(value) };
-    else if (isPlain && isPlainKey(key)) all[at] = { value: encoded(value), key: encoded(key) };
-    else all[at] = withEmptyAsData(recordOf(`${call}: record ${at}`, record));
+    const isPlain = isTextOrBytes(value) && (isNull ?? createdMs) === undefined;
+    const listed = headers === undefined || !isPlain ? undefined : maybePlainHeaders(headers);
+    if (!isPlain || listed === null || (key !== undefined && !isPlainKey(key)))
+      all[at] = withEmptyAsData(recordOf(`${call}: record ${at}`, record));
+    else {
+      const plain: Writable<NewRecord> =
+        key === undefined
+          ? { value: encoded(value) }
+          : { value: encoded(value), key: encoded(key) };
+      if (listed !== undefined) plain.headers = listed;
+      all[at] = plain;
+    }
     warnOfUnknownFields(record);
   }
   return withTraceHeaders(all);
@@ -87,6 +96,18 @@ function warnOfUnknownFields(record: object): void {
 /** Empty ones need a closer look: a value must be marked, and memory may have been transferred. */
 function isTextOrBytes(value: unknown): value is string | Uint8Array {
   return (typeof value === "string" || value instanceof Uint8Array) && value.length > 0;
+}
+
+/** Null unless the headers are a plain object of texts and bytes. */
+function maybePlainHeaders(headers: object | null): RecordHeader[] | null {
+  if (headers?.constructor !== Object) return null;
+  const listed: RecordHeader[] = [];
+  for (const name of Object.keys(headers)) {
+    const value: unknown = headers[name as never];
+    if (!isTextOrBytes(value)) return null;
+    listed.push({ name, value: encoded(value) });
+  }
+  return listed;
 }
 
 function isPlainKey(key: unknown): key is string | Uint8Array {

@@ -71,19 +71,15 @@ export class TopicAppends {
     this.#ports = ports;
   }
 
-  /** Copies the records before it returns. */
-  async append(
-    given: readonly NewRecord[],
-    options: TopicAppendOptions,
-  ): Promise<TopicAppendResult> {
+  /** Copies the records before it returns. Throws if there are none. */
+  append(given: readonly NewRecord[], options: TopicAppendOptions): Promise<TopicAppendResult> {
     if (given.length === 0) throw new CairnError("malformed", "append: at least one record");
     const known = this.#known();
+    if (known !== null) return this.#appendTo(known, given, options);
     // The producers copy them, unless they must wait here first.
-    const records = known === null ? copyRecords(given) : given;
-    const layout = known ?? (await this.#lookedUp(records, options.signal));
-    const appended = await this.#appendTo(layout, records, options);
-    appended.sort((a, b) => a.partition - b.partition);
-    return appended as [PartitionAppend, ...PartitionAppend[]];
+    const records = copyRecords(given);
+    const lookup = this.#lookedUp(records, options.signal);
+    return lookup.then((layout) => this.#appendTo(layout, records, options));
   }
 
   /** The layout, if appends need not wait for another one. */
@@ -131,49 +127,44 @@ export class TopicAppends {
     return this.#layout;
   }
 
-  async #appendTo(
+  #appendTo(
     layout: Layout,
     records: readonly NewRecord[],
     options: TopicAppendOptions,
-  ): Promise<PartitionAppend[]> {
-    const count = records.length;
-    const parts = this.#partsOf(layout, records, options.partition);
-    if (parts.size > 1 && options.expectedEndOffset !== undefined) {
-      const what = "append: expectedEndOffset: the records belong to several partitions";
-      throw new CairnError("malformed", what);
-    }
-    const { appended, errors } = await new Promise<PartOutcomes>((resolve) => {
-      const outcomes = new PartOutcomes(parts.size, resolve);
+  ): Promise<TopicAppendResult> {
+    return new Promise((resolve, reject) => {
+      const parts = this.#partsOf(layout, records, options.partition);
+      if (parts.length > 1 && options.expectedEndOffset !== undefined) {
+        const what = "append: expectedEndOffset: the records belong to several partitions";
+        throw new CairnError("malformed", what);
+      }
+      const outcomes = new PartOutcomes(parts.length, records.length, resolve, reject);
       const now = this.#ports.time.now();
       for (const [partition, part] of parts) {
         this.#producer(layout, partition).enqueue(part, options, now, {
-          resolve: ({ offset, count, term }) => outcomes.add({ partition, offset, count, term }),
+          resolve: ({ offset, count, term }) => outcomes.add([{ partition, offset, count, term }]),
           reject: (error, copy) => outcomes.follow(this.#appendAnew(layout, copy, options, error)),
         });
       }
     });
-    if (errors.length === 0) return appended;
-    throw parts.size === 1 ? errors[0] : partly(errors, appended, count);
   }
 
   #partsOf(
     layout: Layout,
     records: readonly NewRecord[],
     partition: number | undefined,
-  ): ReadonlyMap<number, readonly NewRecord[]> {
-    if (partition !== undefined) return new Map([[partition, records]]);
-    if (layout.partitions === 1) return new Map([[0, records]]);
-    const parts = new Map<number, NewRecord[]>();
-    let unkeyed: number | null = null;
-    for (const record of records) {
-      const { key } = record;
-      if (key === undefined) unkeyed ??= ++this.#turn % layout.partitions;
-      const place = key === undefined ? (unkeyed ?? 0) : partitionOfKey(key, layout.partitions);
-      const part = parts.get(place);
-      if (part === undefined) parts.set(place, [record]);
-      else part.push(record);
-    }
-    return parts;
+  ): (readonly [partition: number, records: readonly NewRecord[]])[] {
+    if (partition !== undefined) return [[partition, records]];
+    if (layout.partitions === 1) return [[0, records]];
+    let unkeyed: number | undefined;
+    const choose = ({ key }: NewRecord): number => {
+      if (key !== undefined) return partitionOfKey(key, layout.partitions);
+      unkeyed ??= ++this.#turn % layout.partitions;
+      return unkeyed;
+    };
+    // PERF: many programs append each record by itself.
+    if (records.length === 1) return [[choose(records[0] as NewRecord), records]];
+    return [...Map.groupBy(records, choose)];
   }
 
   /** Throws `error`, unless the records can go to a new topic of the same name. */
@@ -182,7 +173,7 @@ export class TopicAppends {
     copy: EncodedRecords,
     options: TopicAppendOptions,
     error: CairnError,
-  ): Promise<PartitionAppend[]> {
+  ): Promise<TopicAppendResult> {
     // A condition was meant for the old topic.
     const isConditional =
       options.expectedEndOffset !== undefined || options.fencingToken !== undefined;
@@ -210,31 +201,53 @@ export class TopicAppends {
 
 /** Collects the outcomes of the parts of one append. PERF: a part that succeeds needs no promise. */
 class PartOutcomes {
-  readonly appended: PartitionAppend[] = [];
-  readonly errors: unknown[] = [];
-  readonly #done: (all: PartOutcomes) => void;
+  #appended: PartitionAppend[] = NOTHING;
+  #errors: unknown[] = NOTHING;
   #open: number;
+  readonly #parts: number;
+  readonly #records: number;
+  readonly #resolve: (result: TopicAppendResult) => void;
+  readonly #reject: (error: unknown) => void;
 
-  constructor(parts: number, done: (all: PartOutcomes) => void) {
+  constructor(
+    parts: number,
+    records: number,
+    resolve: (result: TopicAppendResult) => void,
+    reject: (error: unknown) => void,
+  ) {
     this.#open = parts;
-    this.#done = done;
+    this.#parts = parts;
+    this.#records = records;
+    this.#resolve = resolve;
+    this.#reject = reject;
   }
 
-  add(...appended: PartitionAppend[]): void {
-    this.appended.push(...appended);
-    if (--this.#open === 0) this.#done(this);
+  /** Keeps the list. */
+  add(appended: PartitionAppend[]): void {
+    if (this.#appended === NOTHING) this.#appended = appended;
+    else this.#appended.push(...appended);
+    if (--this.#open > 0) return;
+    const [all, errors] = [this.#appended, this.#errors];
+    if (errors.length > 0)
+      this.#reject(this.#parts === 1 ? errors[0] : partly(errors, all, this.#records));
+    else {
+      if (all.length > 1) all.sort((a, b) => a.partition - b.partition);
+      this.#resolve(all as [PartitionAppend, ...PartitionAppend[]]);
+    }
   }
 
-  follow(part: Promise<PartitionAppend[]>): void {
+  follow(part: Promise<TopicAppendResult>): void {
     part.then(
-      (appended) => this.add(...appended),
+      (appended) => this.add([...appended]),
       (error) => {
-        this.errors.push(error);
-        this.add();
+        this.#errors = [...this.#errors, error];
+        this.add([]);
       },
     );
   }
 }
+
+const NOTHING: never[] = [];
 
 /** The error of an append to several partitions, of which not all succeeded. */
 function partly(
