@@ -77,7 +77,10 @@ export interface WorkOptions extends ConsumeOptions {
   readonly outagePatienceMs?: number;
   /** Limits the calls of this worker. Other processes of the group have their own limit. Default: none. */
   readonly rateLimit?: RateLimit;
-  /** The pause between two commits. A crash repeats that much more work. Default 0. */
+  /**
+   * The pause between two commits. A crash repeats that much more work. Default 0: the worker pauses
+   * only while records finish faster than commits, and then for at most 10 ms.
+   */
   readonly commitIntervalMs?: number;
   /**
    * Return false for an error that no retry can fix, and that no outage causes. Default: every error

@@ -317,3 +317,20 @@ test("a handler that stops its worker and awaits it causes a warning, and a quic
       );
     }
   }));
+
+test("a fast worker's commits stay close behind it, and a slow one commits each record at once", () =>
+  run(async ({ connect }) => {
+    const [client, stop] = [connect(), new AbortController()];
+    await fill(client, 1, 105);
+    const stored: Promise<unknown>[] = [];
+    const handle = async ({ offset }: TopicRecord) => {
+      await sleep(offset < 100 ? 1 : 100);
+      if (offset >= 99) stored.push(client.group("g").committed("jobs"));
+      await (offset >= 100 && stored.at(-1));
+      if (offset === 104) stop.abort();
+    };
+    await client.group("g").work("jobs", handle, { signal: stop.signal });
+    const [fast, ...slow] = (await Promise.all(stored)).flat();
+    expect(fast).toBeGreaterThan(70);
+    expect(slow).toEqual([100, 101, 102, 103, 104]);
+  }));
