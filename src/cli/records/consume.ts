@@ -313,15 +313,16 @@ async function copyAsMember(
   const chunk = new Chunk(output);
   const enough = new AbortController();
   const signal = AbortSignal.any([interrupted, enough.signal]);
-  // With a count, no batch may end after the last record that is written.
-  const size = count === null ? {} : { batchRecordsMax: 1 };
   const mayLeave = count === null && isPipe(process.stdout.fd);
   let done = 0;
   try {
-    for await (const { records } of group.consume([topic], { signal, ...size })) {
+    for await (const batch of group.consume([topic], { signal })) {
+      const records = batch.records.slice(0, (count ?? Infinity) - done);
       for (const record of records) format(record, chunk);
       await chunk.end(!mayLeave ? 0 : done === 0 ? FIRST_LEAVE_MS : LEAVE_MS);
       done += records.length;
+      const unwanted = batch.records[records.length];
+      if (unwanted !== undefined) return await batch.commit(unwanted.offset);
       if (done === count) enough.abort();
     }
   } catch (error) {

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startCluster } from "../../../src/exports/testing.ts";
-import { cairn, mainFile, shell, useFolder, useProgram } from "./program.ts";
+import { cairn, mainFile, repository, shell, useFolder, useProgram } from "./program.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -54,6 +54,27 @@ test("it stops before an offset, and never waits with --until", async () => {
   expect(await consume("--group numbers --until 2")).toBe("ab");
   expect(await consume("--group numbers --until end --count 2")).toBe("cd");
   expect(await consume("--group numbers --until end")).toBe("e");
+});
+
+test("a group with a count goes on exactly after it, also within a batch", async () => {
+  await client.createTopic("letters");
+  await client.topic("letters").append([..."abcde"].map((value) => ({ value })));
+  expect(await consume("-t letters --group some --count 2")).toBe("ab");
+  expect(await consume("-t letters --group some --count 3")).toBe("cde");
+  expect(await client.group("some").committed("letters")).toEqual([5]);
+});
+
+test("a preloaded tracing SDK gets the spans of the command", async () => {
+  const sdk = `const { TracerProvider } = require("@opentelemetry/sdk-trace");
+    const spanProcessors = [{ onStart: (span) => console.error(span.name), onEnd() {} }];
+    require("@opentelemetry/api").trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }));`;
+  writeFileSync(path.join(cwd, "sdk.cjs"), sdk);
+  const preloading = {
+    NODE_OPTIONS: "--require ./sdk.cjs",
+    NODE_PATH: path.join(repository, "node_modules"),
+  };
+  const { stderr } = await cairn(["topics", "list"], { cwd, env: { ...env, ...preloading } });
+  expect(stderr).toContain("ListTopics");
 });
 
 test.each([
