@@ -142,6 +142,8 @@ export interface ReadRequest {
   readonly consistency: Consistency;
   /** Where the read ends, exclusive; null for no end. */
   readonly endOffset: number | null;
+  /** The answer need not have more records. */
+  readonly recordsMax?: number;
 }
 
 export interface ReadResponse {

@@ -376,6 +376,7 @@ export class NodeRequests {
       const tail = await this.tail(caller);
       if (tail.kind === "fault") return tail.fault;
     }
+    if (consistency !== "leader" && this.raft()?.role === "leader") return null;
     const status = this.status();
     if (status === null || status.state === "opening") return OPENING;
     if (consistency === "leader" && status.leader !== status.name) return notLeaderOf(status);

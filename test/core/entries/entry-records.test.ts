@@ -153,7 +153,7 @@ test.each([false, true])(
 
 test("a read of a long batch decodes only one part at a time, from its first record on", () => {
   const entry = produced(bodyFor(MANY, true), 1 << 20) as Entry;
-  const parts = [...recordPartsIn(entry, 100, gzip)] as RecordView[][];
+  const parts = [...recordPartsIn(entry, { first: 100, count: Infinity }, gzip)] as RecordView[][];
   expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(70);
   expect(parts.flat()).toEqual(recordsIn(entry, gzip)?.slice(100));
 });

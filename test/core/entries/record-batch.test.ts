@@ -8,7 +8,12 @@ import { describe, expect, test } from "vitest";
 import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import type { WallMs } from "../../../src/core/base/ids.ts";
 import { FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
-import { decodeBatch, draftOf, encodeBatch } from "../../../src/core/entries/record-batch.ts";
+import {
+  decodeBatch,
+  decodeRange,
+  draftOf,
+  encodeBatch,
+} from "../../../src/core/entries/record-batch.ts";
 import { cases } from "../../effort.ts";
 
 const header = fc.record({ name: fc.string({ unit: "binary" }), value: fc.uint8Array() });
@@ -40,6 +45,18 @@ describe("a record batch", () => {
             value: record.value,
           })),
         );
+      }),
+    );
+  });
+
+  test("has the same records in a range as in the whole, also between gaps", async () => {
+    await fc.assert(
+      fc.property(batch, fc.nat(3), fc.nat(20), fc.nat(9), (records, gap, first, count) => {
+        const body = encodeBatch(
+          records.map((each, nth) => ({ ...each, offsetDelta: gap + nth * (1 + gap) })) as never,
+        );
+        const wanted = decodeBatch(body)?.filter(({ offsetDelta }) => offsetDelta >= first);
+        expect(decodeRange(body, { first, count: count + 1 })).toEqual(wanted?.slice(0, count + 1));
       }),
     );
   });

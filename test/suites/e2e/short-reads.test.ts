@@ -51,7 +51,8 @@ async function repeat(count: number, read: (from: number) => Promise<void>): Pro
 }
 
 test.each([
-  ["with a limit", { limit: 1 }, 3 * BATCH_BYTES],
+  ["with a limit", { limit: 1 }, BATCH_BYTES / 10],
+  ["with a larger limit", { limit: 11 }, 5 * BATCH_BYTES],
   ["that are left", {}, 10 * BATCH_BYTES],
   ["that follow, and are left", { follow: true }, 10 * BATCH_BYTES],
 ])(

@@ -6,6 +6,7 @@ import { millis, type Offset, type WallMs } from "../../../core/base/ids.ts";
 import type { Steps } from "../../../core/base/steps.ts";
 import type { Entry } from "../../../core/entries/entry.ts";
 import type { FetchedBatch } from "../../../core/entries/joining/joined-batch.ts";
+import { decodeRange, encodeBatch } from "../../../core/entries/record-batch.ts";
 import type { RecordBounds, TopicPlace } from "../../../core/entries/topics.ts";
 import type { PartitionEntries } from "../../../core/ports/client-requests.ts";
 import type { Packing } from "../../../core/ports/packing.ts";
@@ -76,7 +77,8 @@ export class BatchReads {
       // A client that gets no batch for a time begins at the end, and must not skip held records.
       const held = isByTime && answer.isHeld ? answer.nextOffset : undefined;
       const found = held === undefined ? answer : { ...answer, endOffset: held };
-      return this.#node.slices.run(this.batchesOf(found, bytesMax));
+      const whole = await this.#node.slices.run(this.batchesOf(found, bytesMax));
+      return whole.kind === "fault" ? whole : cutBatches(whole, from, request.recordsMax);
     }
     const fault = faultOf(answer);
     // No batch has this time or a later one, so the read begins at the end.
@@ -159,6 +161,19 @@ interface Begun {
   readonly offset: number;
   readonly topic: TopicPlace;
   readonly bounds: RecordBounds;
+}
+
+/** PERF: a look-up of one record need not receive the thousand others of its batch. */
+function cutBatches(whole: Batches, from: number, count = Infinity): Batches {
+  const { kind, batches, startOffset, endOffset } = whole;
+  const [batch] = batches;
+  if (batch === undefined || batch.codec !== 0 || batch.count <= count) return whole;
+  const first = Math.max(from, startOffset) - batch.offset;
+  const records = decodeRange(batch.body, { first, count }) ?? [];
+  const last = records.at(-1);
+  if (last === undefined) return whole;
+  const cut = { ...batch, count: last.offsetDelta + 1, body: encodeBatch(records) };
+  return { kind, batches: [cut], startOffset, endOffset };
 }
 
 /** The offset after the records of an entry. */
