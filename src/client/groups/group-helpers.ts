@@ -194,8 +194,10 @@ export class GroupHelpers {
   async #describeUsers(source: string): Promise<string[]> {
     const [readers, effects]: [string[], string[]] = [[], []];
     for await (const page of listGroupPages(this.client, "", undefined)) {
-      for (const { name, members, topics } of page) {
-        if (members.some((member) => member.topics.includes(source))) readers.push(name);
+      for (const { name, members, topics } of page.groups) {
+        const isReader = members.some((member) => member.topics.includes(source));
+        // A large group is on several pages.
+        if (isReader && readers.at(-1) !== name) readers.push(name);
         const dead = topics.find((topic) => topic !== source && waitingGroupOf(topic) === name);
         if (dead !== undefined && (await orElse(this.#holdsLettersFrom(source, dead), false)))
           effects.push(`dead letters of ${source} wait in ${dead}; a replay needs their source`);
