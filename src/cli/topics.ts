@@ -97,6 +97,8 @@ export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<
     const what = titleOf(topic);
     await printEffects(client, (helpers) => helpers.predictTopicDeletion(name));
     await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
+    if ((await client.describeTopic(name, { unfinished: true })).id !== topic.id)
+      throw new CommandError(`${name} was replaced by a new topic meanwhile; nothing was deleted`);
     await client.deleteTopic(name);
     await printResult(flags, { deleted: name }, `the topic ${name} was deleted`);
   });
