@@ -395,11 +395,13 @@ function configOf(
     secretAccessKey: secret ?? "",
     ...(token === undefined ? {} : { sessionToken: token }),
   };
+  // Node.js sets this if it was told to use the proxy of the environment.
+  const sockets = { ...SOCKETS, proxyEnv: https.globalAgent.options.proxyEnv };
   return {
     retryStrategy: RETRY_STRATEGY,
     // Without a logger the SDK prints a warning for each stream that fails.
     logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
-    requestHandler: { httpAgent: new http.Agent(SOCKETS), httpsAgent: new https.Agent(SOCKETS) },
+    requestHandler: { httpAgent: new http.Agent(sockets), httpsAgent: new https.Agent(sockets) },
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     // Otherwise the SDK looks for files and roles, as all programs with it do.
