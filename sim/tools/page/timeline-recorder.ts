@@ -261,6 +261,7 @@ export class TimelineRecorder implements Observer, Teller {
 
   pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
     const there = this.#pairs(from, to);
+    if (there.length === 0) return;
     const back = isBothWays ? this.#pairs(to, from) : [];
     this.#linkCuts.push({ pairs: [...there, ...back], from: this.#now, until: null });
     const [ones, others] = [listOf(from), listOf(to)];
@@ -272,6 +273,7 @@ export class TimelineRecorder implements Observer, Teller {
 
   pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
     const key = this.#pairs(from, to).join(" ");
+    if (key === "") return;
     const linkCut = this.#linkCuts.find(
       ({ pairs, until }) => until === null && pairs.join(" ").startsWith(key),
     );

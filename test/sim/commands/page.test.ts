@@ -243,6 +243,11 @@ test("a slow disk is told and marked until it is healed", () => {
   expect(marks).toEqual([[], ["slow disk"], []]);
 });
 
+test("a single node is cut off from nobody", () => {
+  const mishaps = [{ kind: "partition", side: [0], atMs: 1000, forMs: 100 }];
+  expect(tell(runDraft({ nodes: 1, mishaps }))).not.toMatch(/cut off|can reach/);
+});
+
 test("correct nodes are accused of nothing, and the end of a run is an event", () => {
   for (let seed = 1; seed <= 4; seed++) {
     const { explanations, endsAt, ending } = runSeed(String(seed));
