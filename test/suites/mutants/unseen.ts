@@ -2,7 +2,6 @@
 // has written a checker for them, so unlike the canaries they show what the simulator misses.
 
 import { randomInt } from "node:crypto";
-import { rmSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
 import {
@@ -11,13 +10,11 @@ import {
   runCommand,
   UsageError,
 } from "../../../sim/commands/command-line.ts";
-import { fuzzersOf } from "../../../sim/plan/plan.ts";
-import { DEFAULT_PROFILE, type Profile } from "../../../sim/plan/profiles.ts";
-import { drawSeed } from "../../../sim/plan/swarm.ts";
-import { copyWithSwitches, Runner } from "./mechanical/runner.ts";
+import { DEFAULT_PROFILE } from "../../../sim/plan/profiles.ts";
+import { SwitchedBuild } from "./mechanical/runner.ts";
 import { drawSample, type Sample } from "./mechanical/sample.ts";
 import { type Fate, Search } from "./mechanical/search.ts";
-import type { Job, Unit } from "./mechanical/worker.ts";
+import { listSeedUnits } from "./mechanical/seeds.ts";
 import { repositoryRoot } from "./mutant.ts";
 
 interface Options {
@@ -40,38 +37,19 @@ async function measure(options: Options): Promise<number> {
   const sample = await drawSample(path.join(root, "dist/src/core"), { seed, count, folder });
   if (sample.mutants.length === 0)
     throw new UsageError(`--folder ${options.folder}: no mutants; try raft, log or node/retention`);
-  const copy = copyWithSwitches(root, sample.mutants);
-  const runners = Array.from({ length: jobs }, () => new Runner(copy, sample.mutants.length));
-  const cleanUp = (): void => {
-    for (const runner of runners) runner.stop();
-    rmSync(copy, { recursive: true, force: true });
-  };
-  process.once("exit", cleanUp).once("SIGINT", () => process.exit(130));
-  try {
-    const runs = runners.map((runner) => (job: Job) => runner.run(job));
-    const search = new Search(sample.mutants, runs, printLine);
-    const units = unitsOf(options);
-    printLine(`${units.length} runs: one for each seed, and one for each fuzzer of a seed`);
-    const fates = await search.fates(units);
-    for (const alarm of search.alarms) printLine(`fails without a mutant: ${alarm}`);
-    report(sample, fates);
-    printLine(`repeat: the same command with --sample ${seed}`);
-    return search.alarms.length > 0 ? 1 : 0;
-  } finally {
-    cleanUp();
-  }
-}
-
-function unitsOf({ seeds, from }: Options): Unit[] {
-  const of = (profile: Profile, count: number): Unit[] =>
-    Array.from({ length: count }, (_, nth) => String(from + nth)).flatMap((seed) => {
-      const parts = ["cluster", ...fuzzersOf(drawSeed(seed, profile))] as const;
-      return parts.map((part) => ({ profile, seed, part }));
-    });
-  return [
-    ...of("fuzzers", Math.ceil(seeds / SEEDS_PER_FUZZER_SEED)),
-    ...of(DEFAULT_PROFILE, seeds),
+  using build = new SwitchedBuild(root, sample.mutants, jobs);
+  const search = new Search(sample.mutants, build.runs, { progress: printLine });
+  const fuzzerSeeds = Math.ceil(options.seeds / SEEDS_PER_FUZZER_SEED);
+  const units = [
+    ...listSeedUnits("fuzzers", options.from, fuzzerSeeds),
+    ...listSeedUnits(DEFAULT_PROFILE, options.from, options.seeds),
   ];
+  printLine(`${units.length} runs: one for each seed, and one for each fuzzer of a seed`);
+  const fates = await search.fates(units);
+  for (const alarm of search.alarms) printLine(`fails without a mutant: ${alarm}`);
+  report(sample, fates);
+  printLine(`repeat: the same command with --sample ${seed}`);
+  return search.alarms.length > 0 ? 1 : 0;
 }
 
 function report({ population }: Sample, fates: readonly Fate[]): void {

@@ -120,7 +120,7 @@ function isLeftOut(node: Node): boolean {
   }
 }
 
-function nameOf(node: Node | null | undefined): string {
+export function nameOf(node: Node | null | undefined): string {
   if (node == null) return "";
   if (node.type === "Identifier") return node.name;
   if ("property" in node) return nameOf(node.property);
@@ -142,6 +142,6 @@ function childrenOf(node: Node): Node[] {
   return values.filter((value): value is Node => typeof (value as Node | null)?.type === "string");
 }
 
-function spanOf({ start, end }: Node): Span {
+export function spanOf({ start, end }: Node): Span {
   return [start ?? 0, end ?? 0];
 }

@@ -4,7 +4,8 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { SourceMap, type SourceMapping } from "node:module";
 import path from "node:path";
-import { type Change, changesIn } from "./mutants.ts";
+import { changesIn } from "./mutants.ts";
+import { type NamedChange, nameChanges } from "./names.ts";
 
 const PARTS: Readonly<Record<string, readonly string[]>> = {
   raft: ["raft"],
@@ -14,7 +15,7 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
 };
 const LEFT_OUT_FILES = /(status|metrics|invariants|describe|explanations)\.js$/;
 
-export interface Sampled extends Change {
+export interface Sampled extends NamedChange {
   /** Its place in the sample. */
   readonly id: number;
   readonly part: string;
@@ -43,9 +44,10 @@ export async function drawSample(core: string, choice: SampleChoice): Promise<Sa
   const mutants: Sampled[] = [];
   const population = new Map<string, number>();
   for (const [part, files] of parts) {
-    const all: { file: string; change: Change; lot: string }[] = [];
+    const all: { file: string; change: NamedChange; lot: string }[] = [];
     for (const file of files) {
-      for (const change of await changesIn(file, readFileSync(path.join(core, file), "utf8")))
+      const text = readFileSync(path.join(core, file), "utf8");
+      for (const change of nameChanges(file, text, await changesIn(file, text)))
         all.push({ file, change, lot: lotOf(choice.seed, file, change) });
     }
     population.set(part, all.length);
@@ -78,11 +80,11 @@ function filesByPart(core: string, folder: string): (readonly [string, string[]]
     .filter(([, own]) => own.length > 0);
 }
 
-function lotOf(seed: string, file: string, { start, end, to }: Change): string {
+function lotOf(seed: string, file: string, { start, end, to }: NamedChange): string {
   return createHash("sha256").update(`${seed} ${file} ${start} ${end} ${to}`).digest("hex");
 }
 
-function placeOf(core: string, file: string, { line, column }: Change): string {
+function placeOf(core: string, file: string, { line, column }: NamedChange): string {
   const map = new SourceMap(JSON.parse(readFileSync(path.join(core, `${file}.map`), "utf8")));
   const { originalLine } = map.findEntry(line, column) as SourceMapping;
   return `src/core/${file.replace(/js$/, "ts")}:${originalLine + 1}`;

@@ -8,14 +8,26 @@
 
 import type { Sampled } from "./sample.ts";
 import { isExact } from "./switches.ts";
-import type { Job, Outcome, Unit } from "./worker.ts";
+import { nameUnit, type Unit } from "./units.ts";
+import type { Job, Outcome } from "./worker.ts";
 
 export type Run = (job: Job) => Promise<Outcome>;
 
+export interface Kill {
+  readonly unit: Unit;
+  /** The broken property, or the start of the error. */
+  readonly failure: string;
+}
+
+export interface Listener {
+  progress(line: string): void;
+  killed?(mutant: Sampled, kill: Kill): void;
+}
+
 export interface Fate {
   readonly mutant: Sampled;
-  /** The broken property; null for a survivor. */
-  readonly killedBy: string | null;
+  /** Null for a survivor. */
+  readonly killedBy: Kill | null;
   /** The units that reach it, and those in which it gives another value. */
   readonly reachedIn: number;
   readonly changesIn: number;
@@ -28,19 +40,23 @@ interface Measured {
 
 interface Candidate {
   readonly mutant: Sampled;
-  killedBy: string | null;
+  killedBy: Kill | null;
   /** The units that have passed although it acted. */
   readonly passed: Set<Measured>;
   /** The units that have passed while other mutants kept it from acting. */
   readonly hidden: Set<Measured>;
   /** How often it has failed only together with others. */
   jointFailures: number;
+  /** How often the unit that reaches it most does so. */
+  hitsMost: number;
 }
 
 const TOGETHER_MAX = 50;
 const ALONE_SECONDS = 0.5;
 /** What any run costs. */
-const OVERHEAD_SECONDS = 0.05;
+const OVERHEAD_SECONDS = 0.002;
+/** A fuzzer that has reached no mutant in so many runs tests something else. */
+const IDLE_RUNS_MAX = 3;
 /** A mutant that has acted in so many units need not run again where it was hidden. */
 const ENOUGH_CHANCES = 10;
 
@@ -49,16 +65,23 @@ export class Search {
   readonly alarms: string[] = [];
   readonly #candidates: readonly Candidate[];
   readonly #runs: readonly Run[];
-  readonly #progress: (line: string) => void;
+  readonly #listener: Listener;
   readonly #units: Measured[] = [];
 
   /** Each of `runs` takes one job at a time. */
-  constructor(mutants: readonly Sampled[], runs: readonly Run[], progress: (line: string) => void) {
+  constructor(mutants: readonly Sampled[], runs: readonly Run[], listener: Listener) {
     this.#candidates = mutants.map((mutant) => {
-      return { mutant, killedBy: null, passed: new Set(), hidden: new Set(), jointFailures: 0 };
+      return {
+        mutant,
+        killedBy: null,
+        passed: new Set(),
+        hidden: new Set(),
+        jointFailures: 0,
+        hitsMost: 0,
+      };
     });
     this.#runs = runs;
-    this.#progress = progress;
+    this.#listener = listener;
   }
 
   async fates(units: readonly Unit[]): Promise<Fate[]> {
@@ -88,7 +111,7 @@ export class Search {
       for (const [nth, item] of queue) {
         const killed = this.#candidates.filter(({ killedBy }) => killedBy !== null).length;
         if (nth % Math.ceil(items.length / 10) === 0)
-          this.#progress(`${title}: ${nth} of ${items.length}; ${killed} mutants killed`);
+          this.#listener.progress(`${title}: ${nth} of ${items.length}; ${killed} mutants killed`);
         await work(run, item);
       }
     };
@@ -96,21 +119,29 @@ export class Search {
   }
 
   async #measure(run: Run, unit: Unit): Promise<void> {
+    const earlier = this.#units.filter((each) => each.unit.part === unit.part);
+    const isFuzzer = unit.part !== "cluster" && unit.part !== "test";
+    const isIdle = ({ clean }: Measured): boolean => Object.keys(clean.traces).length === 0;
+    if (isFuzzer && earlier.length >= IDLE_RUNS_MAX && earlier.every(isIdle)) return;
     const clean = await run({ unit, on: [], hitsMax: Infinity, cpuSecondsMax: Infinity });
     if (clean.failure === null) this.#units.push({ unit, clean });
-    else this.alarms.push(`seed ${unit.seed} (${unit.profile}, ${unit.part}): ${clean.failure}`);
+    else this.alarms.push(`${nameUnit(unit)}: ${clean.failure}`);
+    for (const one of this.#candidates)
+      one.hitsMost = Math.max(one.hitsMost, clean.traces[one.mutant.id]?.hits ?? 0);
   }
 
   async #try(run: Run, measured: Measured, group: readonly Candidate[]): Promise<Outcome> {
     const { unit, clean } = measured;
     const on = group.map(({ mutant }) => mutant.id);
-    const hits = this.#units.flatMap((each) => on.map((id) => each.clean.traces[id]?.hits ?? 0));
-    const hitsMax = 1e6 + 50 * hits.reduce((most, each) => Math.max(most, each), 0);
+    const hitsMax = 1e6 + 50 * Math.max(...group.map((candidate) => candidate.hitsMost));
     const outcome = await run({ unit, on, hitsMax, cpuSecondsMax: 10 + 6 * clean.cpuSeconds });
     for (const candidate of group) {
       const isAlone = group.length === 1;
-      if (outcome.failure !== null) candidate.killedBy ??= isAlone ? outcome.failure : null;
-      else if (isAlone || changesOf(outcome, candidate) > 0) candidate.passed.add(measured);
+      if (outcome.failure !== null) {
+        if (!isAlone || candidate.killedBy !== null) continue;
+        candidate.killedBy = { unit, failure: outcome.failure };
+        this.#listener.killed?.(candidate.mutant, candidate.killedBy);
+      } else if (isAlone || changesOf(outcome, candidate) > 0) candidate.passed.add(measured);
       else candidate.hidden.add(measured);
     }
     return outcome;

@@ -18,20 +18,40 @@ export function isExact({ form, isPure }: Change): boolean {
   return form.kind === "binary" || (isPure && form.kind !== "statement" && form.kind !== "case");
 }
 
+/** Which switches count. Those that are off cost little if they do not. */
+export type Tracing = "all" | "on";
+
 /** The text calls the methods of the global `switches`, which must be a `Switchboard`. */
-export function withSwitches(text: string, mutants: readonly Switched[]): string {
+export function withSwitches(text: string, mutants: readonly Switched[], tracing: Tracing): string {
   const isBinary = ({ form }: Change): number => Number(form.kind === "binary");
   const outerFirst = mutants.toSorted(
     (a, b) => a.start - b.start || b.end - a.end || isBinary(a) - isBinary(b),
   );
-  return render(text, 0, text.length, outerFirst);
+  return render(text, 0, text.length, outerFirst, tracing === "all" ? switchFor : quietSwitchFor);
 }
 
-function render(text: string, from: number, to: number, all: readonly Switched[]): string {
+function render(
+  text: string,
+  from: number,
+  to: number,
+  all: readonly Switched[],
+  write = switchFor,
+): string {
   const [first, ...rest] = all.filter(({ start, end }) => start >= from && end <= to);
   if (first === undefined) return text.slice(from, to);
   const before = text.slice(from, first.start);
-  return before + switchFor(text, first, rest) + render(text, first.end, to, rest);
+  return before + write(text, first, rest) + render(text, first.end, to, rest, write);
+}
+
+/** A mutant that is on hides those within it. */
+function quietSwitchFor(text: string, mutant: Switched, inner: readonly Switched[]): string {
+  const { id, form, start, end } = mutant;
+  const from = form.kind === "case" ? form.bodyStart : start;
+  const original = render(text, from, end, inner, quietSwitchFor);
+  const isOn = `switches.on[${id}] === 1`;
+  if (form.kind !== "statement" && form.kind !== "case")
+    return `(${isOn} ? ${switchFor(text, mutant, [])} : (${original}))`;
+  return `${text.slice(start, from)} { if (${isOn}) switches.flip(${id}); else { ${original} } }`;
 }
 
 function switchFor(text: string, mutant: Switched, inner: readonly Switched[]): string {
@@ -58,7 +78,7 @@ type Operator = (a: unknown, b: unknown) => unknown;
 export class Switchboard {
   /** A mutant that is on was reached more often than allowed. */
   isEndless = false;
-  readonly #on: Uint8Array;
+  readonly on: Uint8Array;
   readonly #hits: Float64Array;
   readonly #changes: Float64Array;
   readonly #firstChange: Float64Array;
@@ -66,26 +86,27 @@ export class Switchboard {
   #changed = 0;
 
   constructor(count: number, on: readonly number[], hitsMax: number) {
-    this.#on = new Uint8Array(count);
+    this.on = new Uint8Array(count);
     this.#hits = new Float64Array(count);
     this.#changes = new Float64Array(count);
     this.#firstChange = new Float64Array(count);
     this.#hitsMax = hitsMax;
-    for (const id of on) this.#on[id] = 1;
+    for (const id of on) this.on[id] = 1;
   }
 
   /** By id, of the switches that were reached. */
   get traces(): Record<number, Trace> {
     const traces: Record<number, Trace> = {};
-    for (const [id, hits] of this.#hits.entries()) {
+    this.#hits.forEach((hits, id) => {
+      if (hits === 0) return;
       const [changes = 0, firstChange = 0] = [this.#changes[id], this.#firstChange[id]];
-      if (hits > 0) traces[id] = { hits, changes, firstChange };
-    }
+      traces[id] = { hits, changes, firstChange };
+    });
     return traces;
   }
 
   isOn(id: number): boolean {
-    return this.#on[id] === 1;
+    return this.on[id] === 1;
   }
 
   flip(id: number): boolean {

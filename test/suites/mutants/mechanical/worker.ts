@@ -1,16 +1,9 @@
-// The program of a process that runs the simulator on a build with switches.
+// The program of a process that runs seeds or tests on a build with switches.
 
 import { Worker } from "node:worker_threads";
-import type { FuzzerName } from "../../../../sim/plan/plan.ts";
-import type { Profile } from "../../../../sim/plan/profiles.ts";
 import { Switchboard, type Trace } from "./switches.ts";
-
-/** The cluster of a seed and each of its fuzzers are independent, so each can run alone. */
-export interface Unit {
-  readonly profile: Profile;
-  readonly seed: string;
-  readonly part: "cluster" | FuzzerName;
-}
+import { loadTests } from "./test-files.ts";
+import { nameUnit, type Unit } from "./units.ts";
 
 export interface Job {
   readonly unit: Unit;
@@ -23,7 +16,7 @@ export interface Job {
 export interface Outcome {
   /** Null if the run has passed. */
   readonly failure: string | null;
-  /** The run has thrown, which can spoil what modules keep between runs. */
+  /** A cluster has thrown, which can spoil what modules keep between runs. */
   readonly isSpoiled: boolean;
   readonly traces: Readonly<Record<number, Trace>>;
   readonly cpuSeconds: number;
@@ -47,35 +40,59 @@ function switchOn(on: readonly number[], hitsMax: number): Switchboard {
 
 // Modules call functions with switches while they load.
 switchOn([], Infinity);
-const { drawSeed } = await import("../../../../sim/plan/swarm.ts");
-const { runPlanAsync } = await import("../../../../sim/run-async.ts");
-const { FUZZERS, runSolo, stepsOf } = await import("../../../../sim/fuzzers/solo-runs.ts");
 
 function cpuSeconds(): number {
   const { user, system } = cpuUsage();
   return (user + system) / 1e6;
 }
 
-async function failureOf({ profile, seed, part }: Unit): Promise<string | null> {
-  const plan = drawSeed(seed, profile);
-  const violation =
-    part === "cluster"
-      ? (await runPlanAsync({ ...plan, fuzzers: [] })).violation
-      : runSolo(plan.seed, stepsOf(plan), [FUZZERS[part]]);
-  return violation?.property ?? null;
+/** Loads what the unit needs, which no deadline counts. The result runs it, and gives its failure. */
+async function prepare(unit: Unit): Promise<() => Promise<string | null>> {
+  if (unit.part === "test") {
+    const test = (await loadTests(unit.file)).get(unit.title);
+    if (test === undefined) throw new Error(`no test: ${nameUnit(unit)}`);
+    return () =>
+      Promise.try(test).then(
+        () => null,
+        (error) => String(error).slice(0, 200),
+      );
+  }
+  const { drawSeed } = await import("../../../../sim/plan/swarm.ts");
+  const plan = drawSeed(unit.seed, unit.profile);
+  if (unit.part === "cluster") {
+    const { runPlanAsync } = await import("../../../../sim/run-async.ts");
+    return async () => (await runPlanAsync({ ...plan, fuzzers: [] })).violation?.property ?? null;
+  }
+  const { FUZZERS, runSolo, stepsOf } = await import("../../../../sim/fuzzers/solo-runs.ts");
+  const fuzzer = FUZZERS[unit.part];
+  return async () => {
+    const violation = runSolo(plan.seed, stepsOf(plan), [fuzzer]);
+    return violation && JSON.stringify(violation.facts).slice(0, 200);
+  };
+}
+
+async function listTests(files: readonly string[]): Promise<Unit[]> {
+  const units: Unit[] = [];
+  for (const file of files)
+    for (const title of (await loadTests(file)).keys()) units.push({ part: "test", file, title });
+  return units;
 }
 
 async function run({ unit, on, hitsMax, cpuSecondsMax }: Job): Promise<Outcome> {
+  switchOn([], Infinity);
+  const play = await prepare(unit);
   const switches = switchOn(on, hitsMax);
   const began = cpuSeconds();
   deadline[0] = began + cpuSecondsMax;
-  const found = await failureOf(unit).catch(() => "throws");
+  const found = await play().catch(() => "throws");
   deadline[0] = Infinity;
   const failure = switches.isEndless ? "hangs" : found;
-  const isSpoiled = failure === "hangs" || failure === "throws";
+  const isSpoiled = unit.part === "cluster" && (failure === "hangs" || failure === "throws");
   return { failure, isSpoiled, traces: switches.traces, cpuSeconds: cpuSeconds() - began };
 }
 
-process.on("message", async (job: Job) => process.send?.(await run(job)));
+process.on("message", async (order: Job | { files: string[] }) =>
+  process.send?.(await ("files" in order ? listTests(order.files) : run(order))),
+);
 process.on("disconnect", () => process.exit());
 process.send?.("ready");
