@@ -129,7 +129,6 @@ export class Candidate {
     this.#server = server;
     this.deadline = after(now, server.withBackoff(server.drawElectionTimeout()));
     this.#round = new Round(server, "vote", server.term, transfer);
-    this.persisted();
   }
 
   get outcome(): Outcome {

@@ -100,7 +100,6 @@ export class Configuration {
       if (first.index > commitIndex) return;
       this.#committed = first;
       this.#uncommitted.shift();
-      this.#update();
     }
   }
 

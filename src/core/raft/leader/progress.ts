@@ -272,7 +272,6 @@ export class Progress {
     const arrived = this.#arrivedIndex;
     this.#becomeProbe();
     // Entries that wait for room there have arrived. Sending them again would send nothing new.
-    this.#arrivedIndex = arrived;
     this.#nextIndex = (arrived + 1) as LogIndex;
     return true;
   }
