@@ -197,6 +197,7 @@ export class RaftLog {
       "each run of terms has an entry",
       terms,
     );
+    assert(this.#runs.at(-2)?.term !== this.#lastTerm, "a term has one run", this.#lastTerm);
   }
 
   /** The frame sizes of the entries (after, to]. Both indexes must be recent. */

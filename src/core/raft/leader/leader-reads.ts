@@ -83,10 +83,9 @@ export class LeaderReads {
       return false;
     };
     this.#fresh = this.#fresh.filter(isInTime);
-    this.#batches = this.#batches.map((each) => ({
-      ...each,
-      readers: each.readers.filter(isInTime),
-    }));
+    this.#batches = this.#batches
+      .map((each) => ({ ...each, readers: each.readers.filter(isInTime) }))
+      .filter(({ readers }) => readers.length > 0);
     this.#waiting -= late.length;
     this.#deadline = NEVER;
     for (const reader of this.#all()) {
@@ -110,6 +109,7 @@ export class LeaderReads {
     if (this.#waiting + this.#batches.length + this.#fresh.length === 0) return;
     const readers = this.#all();
     assert(readers.length === this.#waiting, "waiting reads are counted", this.#waiting);
+    assert(this.#batches.length <= this.#waiting, "only rounds with a read are kept");
     const isTimed = (each: Reader): boolean =>
       each.kind === "peer" || each.deadline >= this.deadline;
     assert(readers.every(isTimed), "no read has a deadline before the first one");

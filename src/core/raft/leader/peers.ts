@@ -61,6 +61,8 @@ export class PeerTable {
       const isInLog = matchIndex < nextIndex && nextIndex <= log.lastIndex + 1;
       assert(isInLog || mode === "snapshot", "the next entry follows what a peer has", peer);
     }
+    for (const id of this.#departing.keys())
+      assert(this.#progress.has(id), "only a peer departs", id);
   }
 
   /** The membership has changed. Replication to new members begins at `nextIndex`. */
