@@ -24,7 +24,10 @@ import { RetentionRun } from "./node/retention-run.ts";
 import { SnapshotsRun } from "./node/snapshots-run.ts";
 import { OffloadRun } from "./offload/offload-run.ts";
 import { ConsensusRun } from "./raft/consensus-run.ts";
+import { FlowRun } from "./raft/flow/flow-run.ts";
 import { LeaderRun } from "./raft/lone/leader-run.ts";
+import { renewed } from "./raft/renewed.ts";
+import { VoterRun } from "./raft/voter/voter-run.ts";
 import { SalvageRun } from "./salvage/salvage-run.ts";
 import { StateRun } from "./state/state-run.ts";
 import { TransactionsRun } from "./state/transactions-run.ts";
@@ -58,7 +61,10 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   log: ["the log", (prng) => new LogRun(prng)],
   "log-faults": ["the log on a bad disk", (prng) => new LogRun(prng, "faults")],
   archive: ["the archive", (prng) => new ArchiveRun(prng)],
-  leader: ["the leader of Raft", (prng) => new LeaderRun(prng)],
+  leader: [
+    "the leader of Raft",
+    (prng) => [new LeaderRun(prng), ...renewed(3, 200, FlowRun, prng)],
+  ],
   changes: ["the part that changes members", (prng) => new ChangesRun(prng)],
   links: ["the network of links", several(4, LinksRun)],
   fetches: ["the queue of fetches", several(10, FetchesRun)],
@@ -66,7 +72,7 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   backups: ["the source of backups", several(4, BackupsRun)],
   repairs: ["the repair of entries", several(4, RepairsRun)],
   "change-plan": ["the planner of membership changes", several(2, ChangePlanRun)],
-  raft: ["consensus", (prng) => new ConsensusRun(prng)],
+  raft: ["consensus", (prng) => [new ConsensusRun(prng), ...renewed(8, 80, VoterRun, prng)]],
   applier: ["the applier", several(3, ApplierRun)],
   clocks: ["the part that keeps time", several(10, ClocksRun)],
   serf: ["Serf", (prng) => new SerfRun(prng)],

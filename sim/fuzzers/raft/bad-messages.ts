@@ -2,9 +2,12 @@
 // no effect.
 
 import type { MemberId } from "../../../src/core/base/ids.ts";
+import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
 import type { Entry } from "../../../src/core/entries/entry.ts";
-import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
+import type { RaftEvent, RaftMessage } from "../../../src/core/raft/protocol.ts";
+import { memberOf } from "./samples.ts";
 
+type SnapshotEvent = Extract<RaftEvent, { kind: "snapshot-received" }>;
 type Change = (message: RaftMessage) => RaftMessage | null;
 
 export interface BadMessage {
@@ -17,6 +20,18 @@ export interface BadMessage {
 }
 
 const ABSURD = [-1, 0.5, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53, 2 ** 60];
+const BAD_MEMBERSHIPS = [membershipOf([]), { ...membershipOf([memberOf("a")]), members: [] }];
+/** Raft only passes these on. */
+const UNREAD_FIELDS = new Set([
+  "frame",
+  "state",
+  "control",
+  "codec",
+  "bodyCrc",
+  "rawLength",
+  "producerId",
+  "epoch",
+]);
 
 /** Replaces a number by an invalid one. */
 const changed =
@@ -53,10 +68,62 @@ const CHANGES: readonly (readonly [what: string, change: Change, isCounted?: boo
   ["a hint above what was refused", hintAbove],
   ["a loss that is none", absurdLoss],
   ["a mend of nothing", absurdTarget],
-  ...["term", "prevIndex", "commitIndex", "lastIndex", "matchIndex", "sequence"].flatMap((key) =>
-    ABSURD.map((value) => [`${key} ${value}`, changed(key, value)] as const),
-  ),
+  ["an unknown kind", (message) => ({ ...message, kind: "other" as never })],
+  ["a leader of term 0", inAppend({ term: 0, prevIndex: 0, prevTerm: 0, entries: [] })],
+  ["a term before the log", inAppend({ prevIndex: 0, prevTerm: 1, entries: [] })],
+  ["an index without a term", inAppend({ prevIndex: 1, prevTerm: 0, entries: [] })],
+  ["a startOffset that is none", inAppend({ startOffset: -1 })],
+  ["a keptFrom that is none", inAppend({ keptFrom: 0.5 })],
+  [
+    "a membership entry without one",
+    inEntry(0, () => ({ kind: "membership", control: undefined as never })),
+  ],
+  ...BAD_MEMBERSHIPS.map((membership) => {
+    const change = inEntry(0, () => ({
+      kind: "membership",
+      control: { kind: "membership", membership },
+    }));
+    return ["an invalid membership", change] as const;
+  }),
 ];
+
+function inAppend(fields: object): Change {
+  return (message) => (message.kind === "append-request" ? { ...message, ...fields } : null);
+}
+
+/** A copy of `value` for each of its numbers, at any depth, in which that number is `absurd`. */
+function spoilEachNumber<Value>(
+  value: Value,
+  absurd: number,
+  path: string,
+): [what: string, spoiled: Value][] {
+  if (typeof value === "number") return [[`${path} ${absurd}`, absurd as Value]];
+  if (typeof value !== "object" || value === null) return [];
+  return Object.entries(value)
+    .filter(([key]) => !UNREAD_FIELDS.has(key))
+    .flatMap(([key, inner]) =>
+      spoilEachNumber(inner, absurd, `${path}.${key}`).map(([what, spoiled]): [string, Value] => [
+        what,
+        Object.assign(Array.isArray(value) ? [] : {}, value, { [key]: spoiled }),
+      ]),
+    );
+}
+
+/** The `pick`-th invalid event that can be made from a snapshot's. */
+export function badSnapshot(event: SnapshotEvent, pick: number): SnapshotEvent {
+  const { snapshot } = event;
+  const places = [{ index: 0 }, { term: 0 }, { term: event.term + 1 }];
+  const made = [
+    ...spoilEachNumber(event, ABSURD[pick % ABSURD.length] as number, "").map(([, bad]) => bad),
+    { ...event, term: 2 ** 48 + 1 },
+    ...places.map((place) => ({
+      ...event,
+      snapshot: { ...snapshot, at: { ...snapshot.at, ...place } },
+    })),
+    ...BAD_MEMBERSHIPS.map((membership) => ({ ...event, snapshot: { ...snapshot, membership } })),
+  ];
+  return made[Math.floor(pick / ABSURD.length) % made.length] as SnapshotEvent;
+}
 
 /** Without entries such an index is valid: the follower may just not have it yet. */
 function beyondAllNumbers(message: RaftMessage): RaftMessage | null {
@@ -107,6 +174,9 @@ export function badMessage(
     const bad = change(message);
     if (bad !== null) made.push({ from, message: bad, what, isCounted });
   }
+  const absurd = ABSURD[Math.floor(pick / 64) % ABSURD.length] as number;
+  for (const [what, bad] of spoilEachNumber(message, absurd, "message"))
+    if (!/entries.*sequence/.test(what)) made.push({ from, message: bad, what, isCounted: true });
   made.push({ from: to, message, what: "its own name", isCounted: true });
   // A copy must take answers from voters that its outdated log does not list (src/core/raft/copied-disk.ts).
   if (message.kind.endsWith("-reply") && message.kind !== "copy-reply") {

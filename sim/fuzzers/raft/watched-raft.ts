@@ -28,6 +28,8 @@ export class WatchedRaft extends Raft {
   #now: Instant;
   #hasStepped = false;
   #busyTurns = 0;
+  /** The last output, and how many sends and answers it had. */
+  #last: readonly [output: RaftOutput | null, count: number] = [null, 0];
 
   constructor(options: RaftOptions, restored: RaftRestored, now: Instant) {
     super(options, restored, now);
@@ -76,7 +78,9 @@ export class WatchedRaft extends Raft {
   }
 
   #takeOutput(): RaftOutput | null {
+    demand(countItems(this.#last[0]) === this.#last[1], "later steps do not change an output");
     const output = super.takeOutput();
+    if (output !== null) this.#last = [output, countItems(output)];
     if (output === null && !this.#hasStepped) return null;
     this.#hasStepped = false;
     this.check();
@@ -89,4 +93,11 @@ export class WatchedRaft extends Raft {
     if (output !== null) this.#reads.afterOutput(output);
     return output;
   }
+}
+
+function countItems(output: RaftOutput | null): number {
+  if (output === null) return 0;
+  return (
+    output.sends.length + output.verdicts.length + output.reads.length + output.transfers.length
+  );
 }
