@@ -54,6 +54,23 @@ describe("a message that no correct peer sends", () => {
     ["with a count that does not add up", withEntry({ count: 2 })],
     ["with an absurd count", withEntry({ count: -1 })],
     ["with a time that goes back", withEntry({ timestamp: 1 as Entry["timestamp"] })],
+    [
+      "with a time that goes back after it has risen",
+      withEntry({ timestamp: 2000 as Entry["timestamp"] }),
+    ],
+    [
+      "with a first entry of term 0",
+      { ...good, entries: [{ ...(log[0] as Entry), term: term(0) }] },
+    ],
+    [
+      "with an entry just beyond all numbers",
+      {
+        ...good,
+        prevIndex: at(2 ** 53 - 1),
+        prevTerm: term(1),
+        entries: [{ ...(log[1] as Entry), index: at(2 ** 53) }],
+      },
+    ],
     ["with a marker", withEntry({ kind: "marker" })],
     ["with a log as new as the term it asks for", voteRequest(2, 1, 2)],
     ["with an index and no term", voteRequest(2, 1, 0)],

@@ -10,6 +10,7 @@ import {
   reachedByQuorum,
 } from "../../../src/core/raft/quorum.ts";
 import { cases } from "../../effort.ts";
+import { five, preCandidate } from "./roles.ts";
 
 /** The largest value that more than half of the voters have reached, by trying each. */
 function reachedByCounting(values: readonly number[]): number {
@@ -175,4 +176,15 @@ describe("a joint quorum", () => {
     });
     await fc.assert(property, { seed: 4, numRuns: cases(3000) });
   });
+});
+
+test("a late refusal does not take back a vote", () => {
+  const server = preCandidate({ voters: five }).grant("b", true);
+  server.receive("b", {
+    kind: "vote-reply",
+    term: server.raft.term,
+    granted: false,
+    preVote: true,
+  });
+  expect(server.grant("c", true).raft.role).toBe("candidate");
 });

@@ -1,7 +1,8 @@
 // A leader whose heartbeats are answered, but whose entries do not arrive.
 
 import { expect, test } from "vitest";
-import { after } from "../../../src/core/base/ids.ts";
+import { after, type Instant } from "../../../src/core/base/ids.ts";
+import { Stalls } from "../../../src/core/raft/stalls.ts";
 import { at, id, ms, type Situation, Subject, term } from "./subject.ts";
 
 /** Eight minimum election timeouts, and the heartbeats at which the stall is first and last seen. */
@@ -90,4 +91,40 @@ test("steps down if the entries for a full disk do not arrive, because a trim wo
   const full = { term: term(1), matchIndex: at(1), waitingIndex: at(1), conflict: null };
   const reply = () => server.receive("b", { kind: "append-reply", round: server.round, ...full });
   expect(ledMs(server, reply)).toBeLessThan(Infinity);
+});
+
+test("steps down if a full disk already has the next entry, because room would not help", () => {
+  const server = leading({ voters: ["a", "b", "c", "d", "e"] }).propose(7);
+  const full = { term: term(1), matchIndex: at(2), waitingIndex: at(2), conflict: null };
+  const reply = () => server.receive("b", { kind: "append-reply", round: server.round, ...full });
+  expect(ledMs(server, reply)).toBeLessThan(Infinity);
+});
+
+test("begins to wait anew after each commit, also while its own disk is slow", () => {
+  const server = leading({ options: { diskPatience: ms(60_000) } }).propose(7);
+  server.autoPersist = false;
+  expect(ledMs(server.propose(8), undefined, 1000)).toBe(Infinity);
+  expect(ledMs(server.ack("b", 2))).toBe(TIMEOUT_MS);
+});
+
+test("stays, and rests, if an entry commits between the round that found it stuck and its deadline", () => {
+  const server = leading().propose(7);
+  ledMs(server, undefined, TIMEOUT_MS - 100);
+  while (server.raft.deadline > server.now) {
+    server.now = after(server.now, ms(50));
+    server.step({ kind: "beat" }).ack("c", 1);
+  }
+  server.ack("b", 2).step({ kind: "deadline" });
+  expect(server.raft.role).toBe("leader");
+  expect(server.raft.deadline).toBeGreaterThan(server.now);
+});
+
+test("counts ten minutes as quiet in which entries have always waited, but never for long", () => {
+  const stalls = new Stalls(ms(150));
+  const isStuck = (atMs: number, progress: number) =>
+    stalls.isStuck((atMs * 1000) as Instant, progress, 0);
+  expect([isStuck(0, 0), isStuck(1200, 0)]).toEqual([false, true]);
+  stalls.resigned();
+  for (let second = 2; second <= 602; second++) isStuck(second * 1000, second);
+  expect(isStuck(602_000 + 1200, 602)).toBe(true);
 });

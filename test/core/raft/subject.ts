@@ -70,6 +70,7 @@ export interface Situation {
   readonly trimmedTo?: number;
   /** The log begins after this point. */
   readonly start?: LogPoint;
+  readonly isCopy?: boolean;
   readonly options?: Partial<RaftOptions>;
 }
 
@@ -89,6 +90,7 @@ export function restoredOf(situation: Situation): RaftRestored {
     membership: situation.membership ?? simple(voters, learners),
     base: last === undefined ? LOG_START : pointAfter(last),
     termRuns: runs,
+    isCopy: situation.isCopy ?? false,
     ...(situation.start === undefined ? {} : { start: situation.start }),
     tail: all.slice(base),
   };

@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { mayFollow } from "../../../../sim/fuzzers/raft/oracle.ts";
+import type { WallMs } from "../../../../src/core/base/ids.ts";
 import {
   brokenMembership,
   isJoint,
@@ -9,7 +10,7 @@ import {
 } from "../../../../src/core/entries/cluster-members.ts";
 import { changeTo, leaveJoint } from "../../../../src/core/raft/leader/membership-change.ts";
 import { cases } from "../../../effort.ts";
-import { memberOf, simple } from "../subject.ts";
+import { id, memberOf, simple } from "../subject.ts";
 
 const NAMES = ["a", "b", "c", "d", "e", "f"];
 
@@ -113,4 +114,29 @@ test("too many members are refused, even if only the joint membership has too ma
   const start = simple(many(0, 600));
   const what = changeTo(start, targetOf({ voters: many(1000, 600), learners: [] }));
   expect(what).toEqual({ kind: "invalid", what: "more than 1000 members" });
+});
+
+test("a change keeps the cluster's identity, and who is left to the operator unless it says so", () => {
+  const [founding, other] = ["1", "2"].map((digit) => ({
+    id: digit.repeat(32),
+    at: 1 as WallMs,
+    clusterId: digit.repeat(32),
+    isNamedLater: false,
+    madeOf: null,
+  }));
+  const [left, next] = ["b", "c"].map((name) => [{ id: id(name), start: 1 }]);
+  const current = { ...simple(["a"]), founding, leftToOperator: left } as Membership;
+  const change = (fields: object) =>
+    changeTo(current, { voters: [memberOf("a")], learners: [], ...fields });
+  expect(change({ founding: other })).toMatchObject({
+    membership: { founding, leftToOperator: left },
+  });
+  expect(change({ leftToOperator: next })).toMatchObject({
+    membership: { founding, leftToOperator: next },
+  });
+});
+
+test("two instances of a node are refused, wherever the target lists them", () => {
+  const change = changeTo(simple(["a/1"]), targetOf({ voters: ["a/1", "b/1"], learners: ["a/2"] }));
+  expect(change).toEqual({ kind: "invalid", what: "it names a twice" });
 });

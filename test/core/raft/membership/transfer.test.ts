@@ -301,3 +301,10 @@ test.each([3, 5])(
     expect(cluster.now).toBeLessThan(ms(1500));
   },
 );
+
+test("a joint change that was committed during a transfer goes on when the successor declines", () => {
+  const server = leader().change(1, ["a", "b"]).transfer(2, "b").ack("b", 2);
+  expect(server.status).toMatchObject({ commitIndex: 2, lastIndex: 2 });
+  server.receive("b", { kind: "vote-reply", term: term(1), granted: false, preVote: true });
+  expect(server.status).toMatchObject({ lastIndex: 3, membership: simple(["a", "b"]) });
+});
