@@ -81,12 +81,14 @@ class Runner {
   }
 
   async run(job: Job): Promise<Outcome> {
+    const isFresh = this.#child === null;
     const child = await this.#started(job.on.length === 0 ? "all" : "on");
     child.send(job);
     const died = { failure: "hangs", isSpoiled: true, traces: {}, cpuSeconds: 0 };
     const outcome = (await replyOf<Outcome>(child)) ?? died;
     if (outcome.isSpoiled) this.stop();
-    return outcome;
+    const isDoubtful = outcome.isSpoiled && outcome !== died && job.unit.part === "test";
+    return isDoubtful && !isFresh ? this.run(job) : outcome;
   }
 
   async listTests(files: readonly string[]): Promise<Unit[]> {

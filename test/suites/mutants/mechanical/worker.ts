@@ -16,7 +16,7 @@ export interface Job {
 export interface Outcome {
   /** Null if the run has passed. */
   readonly failure: string | null;
-  /** A cluster has thrown, which can spoil what modules keep between runs. */
+  /** What modules keep between runs may be wrong now. */
   readonly isSpoiled: boolean;
   readonly traces: Readonly<Record<number, Trace>>;
   readonly cpuSeconds: number;
@@ -87,8 +87,15 @@ async function run({ unit, on, hitsMax, cpuSecondsMax }: Job): Promise<Outcome> 
   const found = await play().catch(() => "throws");
   deadline[0] = Infinity;
   const failure = switches.isEndless ? "hangs" : found;
-  const isSpoiled = unit.part === "cluster" && (failure === "hangs" || failure === "throws");
-  return { failure, isSpoiled, traces: switches.traces, cpuSeconds: cpuSeconds() - began };
+  const { traces } = switches;
+  const used = cpuSeconds() - began;
+  let isSpoiled = unit.part === "cluster" && (failure === "hangs" || failure === "throws");
+  if (unit.part === "test" && failure !== null && on.length > 0) {
+    // The tests of a file can share objects, which this or an earlier mutant may have changed.
+    const again = await run({ unit, on: [], hitsMax: Infinity, cpuSecondsMax });
+    isSpoiled = again.failure !== null;
+  }
+  return { failure, isSpoiled, traces, cpuSeconds: used };
 }
 
 process.on("message", async (order: Job | { files: string[] }) =>
