@@ -93,6 +93,7 @@ jobs:
           persist-credentials: false
       - run: npm ci
       - run: npm run mutants:unseen -- --count 480 --jobs 2
+      - run: npm run mutants:all -- --jobs 2
 
   deep:
     runs-on: ubuntu-24.04
