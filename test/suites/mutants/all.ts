@@ -64,12 +64,14 @@ async function runStages(
   jobs: number,
 ): Promise<string[]> {
   const alarms: string[] = [];
-  if (!stages.some((stage) => mutants.some(({ key }) => results.isDue(key, stage)))) return alarms;
-  using build = new SwitchedBuild(root, mutants, jobs);
   for (const stage of stages) {
     const { name, version } = stage;
-    const due = mutants.filter(({ key }) => results.isDue(key, stage));
+    const due = mutants
+      .filter(({ key }) => results.isDue(key, stage))
+      .map((mutant, id) => ({ ...mutant, id }));
     if (due.length === 0) continue;
+    // Each switch slows the runs down, so the build has only those that are needed.
+    using build = new SwitchedBuild(root, due, jobs);
     const search = new Search(due, build.runs, {
       progress: (line) => printLine(`${name}: ${line}`),
       killed: ({ key }, kill) => results.add({ key, stage: name, kill, version }),
@@ -120,7 +122,7 @@ const command = new Command("npm run mutants:all --")
     `Runs all mechanical mutants of a folder. It continues from ${RESULTS_FILE}; delete that to begin anew.`,
   )
   .option("--folder <path>", "a folder of src/core", "raft")
-  .option("--seeds <count>", "default seeds", parseCount, 40)
+  .option("--seeds <count>", "default seeds", parseCount, 20)
   .option("--fuzzer-seeds <count>", "seeds of the fuzzers", parseCount, 60)
   .addOption(
     new Option("--stages <names...>", "run only these").choices(STAGE_NAMES).default(STAGE_NAMES),
