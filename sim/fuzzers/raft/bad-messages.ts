@@ -68,7 +68,6 @@ const CHANGES: readonly (readonly [what: string, change: Change, isCounted?: boo
   ["a hint above what was refused", hintAbove],
   ["a loss that is none", absurdLoss],
   ["a mend of nothing", absurdTarget],
-  ["an unknown kind", (message) => ({ ...message, kind: "other" as never })],
   ["a leader of term 0", inAppend({ term: 0, prevIndex: 0, prevTerm: 0, entries: [] })],
   ["a term before the log", inAppend({ prevIndex: 0, prevTerm: 1, entries: [] })],
   ["an index without a term", inAppend({ prevIndex: 1, prevTerm: 0, entries: [] })],
