@@ -54,6 +54,9 @@ test("a trim excuses a reader or a group that comes after it", () => {
 test.each<[Property, ...Parameters<typeof check>]>([
   ["aborted-read", [{ outcome: "aborted" }], [1, 2, 3]],
   ["precommitted-read", [{ commitAt: 6 }], [1, 2, 3]],
+  // These transactions are torn, too, but the verdict names the read that is wrong.
+  ["aborted-read", [{ outcome: "aborted" }], [1, 3]],
+  ["precommitted-read", [{ commitAt: 6 }], [1, 3]],
   ["lost-transaction", [{}], [3]],
   ["torn-transaction", [{ outcome: "unknown" }], [1, 3]],
   ["torn-transaction", [{}], [1, 3], false, 6],

@@ -19,7 +19,7 @@ afterEach(() => void vi.restoreAllMocks());
 // KAFKA-17754. Successive transactions share an epoch, so no broker can tell whose end it is.
 test("a late EndTxn tears the next transaction in Kafka's old protocol", async () => {
   const found = await violationWith({ writers: ["kafka"], hasLateOldEnds: true });
-  expect(["torn-transaction", "precommitted-read"]).toContain(found);
+  expect(["torn-transaction", "precommitted-read", "aborted-read"]).toContain(found);
 });
 
 test("transaction-ends can fail", async () => {

@@ -83,8 +83,7 @@ function checkAtomic(transaction: Transaction, sightings: Sightings): Finding | 
   const [seen] = records.flatMap((id) => sightings.seen.get(id) ?? []).sort((a, b) => a.at - b.at);
   const [hidden] = records.flatMap((id) => sightings.hidden.get(id) ?? []);
   const first = describe(transaction);
-  if (seen !== undefined && hidden !== undefined)
-    return violated("torn-transaction", `${first}; ${seen.text}`, hidden);
+  // A read that is wrong by itself says more than two reads that disagree.
   if (seen !== undefined && outcome === "aborted")
     return violated("aborted-read", first, seen.text);
   if (seen !== undefined && seen.at < commitAt)
@@ -93,6 +92,8 @@ function checkAtomic(transaction: Transaction, sightings: Sightings): Finding | 
       `${first}, from ${describeInstant(commitAt)} on`,
       seen.text,
     );
+  if (seen !== undefined && hidden !== undefined)
+    return violated("torn-transaction", `${first}; ${seen.text}`, hidden);
   if (hidden !== undefined && outcome === "committed")
     return violated("lost-transaction", first, hidden);
   return null;
@@ -161,5 +162,6 @@ function isCommitted({ outcome, records }: Transaction, { seen }: Sightings): bo
 }
 
 function describe({ producer, records, outcome }: Transaction): string {
-  return `the transaction of ${producer} with ${describeRecords(records)} (${outcome})`;
+  const state = outcome === "unknown" ? "possibly committed" : outcome;
+  return `the ${state} transaction of ${producer} with ${describeRecords(records)}`;
 }
