@@ -4,12 +4,13 @@ import { UsageError } from "./command-line.ts";
 
 export async function importMutants(): Promise<Mutants> {
   try {
-    const [run, catalogue, build] = await Promise.all([
+    const [run, catalogue, build, plans] = await Promise.all([
       import("../../test/suites/mutants/run.ts"),
       import("../../test/suites/mutants/catalogue.ts"),
       import("../../test/suites/mutants/build.ts"),
+      import("../../test/suites/mutants/plans.ts"),
     ]);
-    return { ...run, ...catalogue, ...build };
+    return { ...run, ...catalogue, ...build, ...plans };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw error;
     throw new UsageError(
@@ -20,4 +21,5 @@ export async function importMutants(): Promise<Mutants> {
 
 export type Mutants = typeof import("../../test/suites/mutants/run.ts") &
   typeof import("../../test/suites/mutants/catalogue.ts") &
-  typeof import("../../test/suites/mutants/build.ts");
+  typeof import("../../test/suites/mutants/build.ts") &
+  typeof import("../../test/suites/mutants/plans.ts");

@@ -110,8 +110,9 @@ async function shrinkMutant(wanted: string, options: Options, print: Print): Pro
 
 /** The plan of the first seed that fails. */
 async function huntPlan(seeds: readonly string[], run: RunPlan): Promise<Plan | null> {
+  const { planFor } = await importMutants();
   for (const seed of seeds) {
-    const plan = seed.endsWith(".json") ? readPlan(seed) : drawSeed(seed);
+    const plan = planFor(seed, "swarm");
     if ((await run(plan)).violation !== null) return plan;
   }
   return null;

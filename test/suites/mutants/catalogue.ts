@@ -27,8 +27,13 @@ export function applies(name: string): boolean {
   return !isStale(mutantNamed(name));
 }
 
-/** The seeds to try, the known one first. */
+/** As in test/seeds.ts: enough for a bug that one such run in four finds. */
+export const AIMED_SEEDS = 40;
+
+/** The seeds to try: the known one, then the scenario under several seeds, then all others. */
 export function seedsFor({ knownSeed, scenario }: Mutant): string[] {
   const seeds = Array.from({ length: SEEDS_MAX }, (_, nth) => nth + 1);
-  return [...new Set([knownSeed ?? [], scenario ?? [], seeds].flat())].map(String);
+  const variants = Array.from({ length: AIMED_SEEDS - 1 }, (_, nth) => `${scenario}#${nth + 2}`);
+  const aimed = scenario === undefined ? [] : [scenario, ...variants];
+  return [...new Set([knownSeed ?? [], aimed, seeds].flat())].map(String);
 }

@@ -6,7 +6,7 @@ import { parseCount, printLine, runCommand } from "../../../sim/commands/command
 import { rowsOf } from "../../../sim/commands/row-shares.ts";
 import { DEFAULT_PROFILE, type Profile } from "../../../sim/plan/profiles.ts";
 import { drawSeed } from "../../../sim/plan/swarm.ts";
-import { CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
+import { AIMED_SEEDS, CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
 import { testedGuarantees } from "./guarantees.ts";
 import { type Attempt, type HuntResult, hunt, select, sweep } from "./hunt.ts";
 import { isStale, type Mutant } from "./mutant.ts";
@@ -18,8 +18,6 @@ interface Options {
   readonly guarantees?: true;
 }
 
-/** As in test/seeds.ts: enough for a bug that one such run in four finds. */
-const AIMED_SEEDS = 40;
 /** A row with a weight of 2 is drawn that often within so many seeds. */
 const DRAWN_SEEDS_MAX = 2000;
 
