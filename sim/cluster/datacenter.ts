@@ -202,6 +202,9 @@ export class Datacenter {
       this.digest.mixText(result.kind === "stored" ? result.name : result.kind);
       this.observers.notify("storeApplied", this.#find(by), operation, result);
     };
+    if (this.observers.has("storeAnswered"))
+      store.answerWitness = (by, operation, result) =>
+        this.observers.notify("storeAnswered", this.#find(by), operation, result);
     return store;
   }
 

@@ -61,6 +61,12 @@ export function commandOf({ flags, mutant }: Pick<NamedRun, "flags" | "mutant">)
   return [SIM_COMMAND, flags, mutant && `--mutant ${mutant}`].filter(Boolean).join(" ");
 }
 
+/** The run that the output of a failure describes, which is often smaller than the one that failed first. */
+export interface ShownRun {
+  readonly run: NamedRun;
+  readonly report: RunReport;
+}
+
 /**
  * Prints everything but the last two lines, which are the command and the verdict. Returns the run
  * that it has explained.
@@ -70,9 +76,9 @@ export async function printFailure(
   report: RunReport,
   shrinkSeconds: number,
   print: Print,
-): Promise<NamedRun> {
+): Promise<ShownRun> {
   const { violation } = report;
-  if (violation === null) return run;
+  if (violation === null) return { run, report };
   if (shrinkSeconds > 0 && violation.fuzzer === undefined)
     print(`${run.name} fails (${labelOf(violation)}); shrinking for about ${shrinkSeconds} s`);
   const small = shrinkSeconds > 0 ? await shrinkBriefly(run.plan, report, shrinkSeconds) : null;
@@ -84,8 +90,10 @@ export async function printFailure(
     );
   if (small !== null && violation.fuzzer === undefined)
     for (const line of ["", ...describeShrunk(run.plan, plan)]) print(line);
-  for (const line of ["", ...(await explain(plan, violation)), "", ...saved]) print(line);
-  return small === null ? run : { ...run, plan, name: `${run.name} (shrunk)`, drawn: undefined };
+  const explained = await explain(plan, violation);
+  for (const line of ["", ...explained.lines, "", ...saved]) print(line);
+  const shrunk = { ...run, plan, name: `${run.name} (shrunk)`, drawn: undefined };
+  return { run: small === null ? run : shrunk, report: explained.report };
 }
 
 /** The property, or the name of the fuzzer. */
@@ -173,10 +181,14 @@ function describeShrunk(original: Plan, plan: Plan): string[] {
   ];
 }
 
-async function explain(plan: Plan, { facts }: Violation): Promise<string[]> {
+async function explain(
+  plan: Plan,
+  { facts }: Violation,
+): Promise<{ readonly report: RunReport; readonly lines: string[] }> {
   const explanation = new Explanation();
   const run = facts.some(isFrame) ? await unbundledRun() : runPlanAsync;
-  return explanation.lines(await run(plan, explanation.observers));
+  const report = await run(plan, explanation.observers);
+  return { report, lines: explanation.lines(report) };
 }
 
 /** A single run uses a bundle, whose stacks name no source files. A clone also has the modules. */

@@ -46,7 +46,7 @@ async function runAndPrint(
   print: Print,
   observers: readonly Observer[],
 ): Promise<number> {
-  const { plan, name } = run;
+  const { plan } = run;
   const isVerbose = options.verbose === true;
   const printAll = (...lines: readonly string[]) => {
     for (const line of lines) print(line);
@@ -80,18 +80,18 @@ async function runAndPrint(
     printAll(...summary.lines(plan, report), "", ...describeLosses(report), ...gaps);
   }
   if (violation === null) printAll(...describeViolation(report));
-  const explained = await printFailure(run, report, options.shrink, print);
-  await writeViews(explained, options, report.verdict);
+  const shown = await printFailure(run, report, options.shrink, print);
+  await writeViews(shown.run, options, report.verdict);
   const more = options.draw === undefined ? `${MORE}, --draw run.svg for a picture` : MORE;
   printAll(
     ...(options.draw === undefined ? [] : [`drawn:  ${options.draw}`]),
     ...(isVerbose
-      ? [`digest ${report.digest}, ${report.events} events`]
+      ? [`digest ${shown.report.digest}, ${shown.report.events} events`]
       : isOfCluster
         ? [more]
         : []),
     `replay: ${commandOf(run)}`,
-    describeOutcome(report, name, wallMs),
+    describeOutcome(shown.report, shown.run.name, shown.run === run ? wallMs : null),
   );
   return EXIT_CODES[report.verdict];
 }

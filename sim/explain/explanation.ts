@@ -1,21 +1,29 @@
 // Explains a failure by running its plan again with observers that a first run does not have: the
-// last events of the nodes concerned, the state of all nodes, and then the rule and the facts.
+// events around its moments, the state of all nodes, and then the rule and the facts.
 
 import { nameOf } from "../../src/core/entries/cluster-members.ts";
+import { describeCall } from "../checks/history/client-log.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
-import { FUZZERS, stepsOf } from "../fuzzers/solo-runs.ts";
-import { describeFormatted, EventFormatter } from "../observe/event-formatter.ts";
-import { listOf } from "../observe/format.ts";
+import { stepsOf } from "../fuzzers/solo-runs.ts";
+import { describeFormatted } from "../observe/event-formatter.ts";
+import { describeInstant, listOf } from "../observe/format.ts";
 import type { Computer, Observer, Stage, Violation } from "../observe/observer.ts";
 import { describeViolation } from "../observe/report.ts";
 import { Trace } from "../observe/trace.ts";
-import type { FuzzerName, Plan } from "../plan/plan.ts";
+import { WorkFormatter } from "../observe/work-formatter.ts";
+import type { Plan } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
+import { describeChosenEvents, type Moment, type PastEvent, PastEvents } from "./chosen-events.ts";
+import { findInstants, findRecords, nodesNamed } from "./fact-references.ts";
 import { callsOfFuzzer } from "./fuzzer-calls.ts";
-import { describeLastEvents, nodesNamed, type PastEvent, PastEvents } from "./last-events.ts";
 import { withSourceLines } from "./stacks.ts";
 
+type FailedFuzzer = NonNullable<Violation["fuzzer"]>;
+
 const NOTATION = "t2 is term 2; 7/t2 and 7@2 are entry 7 of term 2";
+
+const PART_NOTATION = "  A name such as Log2 is the second object of that class in this run.";
+const MOMENTS_MAX = 4;
 
 /** A start rebuilds these files, so the log need not keep them synced. */
 const NEVER_SYNCED = /\.index$|^reserve$/;
@@ -25,10 +33,11 @@ export class Explanation {
   readonly #trace = new Trace();
   readonly #events = new PastEvents();
   #stage: Stage | null = null;
+  #hasEnded = false;
   readonly observers: readonly Observer[] = [
     this.#trace,
-    new EventFormatter(this.#events.add),
-    { attach: (stage) => (this.#stage = stage) },
+    new WorkFormatter(this.#events.add),
+    { attach: (stage) => (this.#stage = stage), atEnd: () => (this.#hasEnded = true) },
   ];
 
   /** The most important lines come last, where a terminal shows them. */
@@ -39,7 +48,7 @@ export class Explanation {
     const before =
       violation.fuzzer === undefined
         ? this.#ofCluster(violation, report.verdict === "liveness", nodes)
-        : ofFuzzer(plan, violation.fuzzer.name, violation);
+        : ofFuzzer(plan, violation, violation.fuzzer);
     const facts = withSourceLines(violation.facts);
     return [...before, "", ...describeViolation({ ...report, violation: { ...violation, facts } })];
   }
@@ -53,10 +62,14 @@ export class Explanation {
     );
     const nodes = all.filter((name) => named.includes(name) || leaders.includes(name));
     const story = this.#trace.story();
+    const appends = this.#findAppends(violation);
+    const events = [...this.#events.all, ...appends].sort((one, other) => one.at - other.at);
+    const moments = this.#findMoments(violation, isStuck, appends);
     return [
       ...(story.length === 0 ? [] : ["What happened:", ...story, ""]),
-      `Last events of ${listOf(nodes)} (${NOTATION}):`,
-      ...describeLastEvents(this.#events.all, nodes, violation.facts, describeFormatted),
+      `Events of ${listOf(nodes)} around the moments marked ^^^, and earlier ones that the facts mention`,
+      `(${NOTATION}; a # pairs a request with its answer):`,
+      ...describeChosenEvents(events, nodes, violation.facts, moments, describeFormatted),
       "",
       "The nodes at the end:",
       ...computers.flatMap((node) => [
@@ -65,10 +78,45 @@ export class Explanation {
       ]),
     ];
   }
+
+  /** The calls that have appended the records which the facts name, each at its end. */
+  #findAppends({ facts, at }: Violation): PastEvent[] {
+    const ids = findRecords(facts);
+    return (this.#stage?.history.calls ?? [])
+      .filter(
+        ({ question }) => "records" in question && question.records.some((id) => ids.includes(id)),
+      )
+      .map((call) => ({
+        at: Math.min(call.end, at),
+        node: null,
+        kind: "client",
+        what: describeCall(call),
+      }));
+  }
+
+  /** The instants that the facts name, and the end, unless a check only looked back from there. */
+  #findMoments(violation: Violation, isStuck: boolean, appends: readonly PastEvent[]): Moment[] {
+    const mark = (at: number, what: string, isEnd = false): Moment => {
+      const own = violation.facts.filter((fact) => fact.includes(describeInstant(at)));
+      const facts = own.length > 0 ? own : violation.facts;
+      return { at, label: `${describeInstant(at)}: ${what}`, facts, isEnd };
+    };
+    const named = findInstants(violation.facts).filter((at) => at <= violation.at);
+    const earlier =
+      named.length > 0
+        ? named
+            .filter((at) => at < violation.at)
+            .map((at) => mark(at, "the facts name this moment"))
+        : appends.map(({ at }) => mark(at, "the append of a record that the facts name has ended"));
+    const isLate = this.#hasEnded || (named.length > 0 && violation.node === null);
+    const looksBack = isLate && !isStuck && earlier.length > 0 && !named.includes(violation.at);
+    const end = looksBack ? [] : [mark(violation.at, "the failure is noticed", true)];
+    return [...earlier.slice(0, MOMENTS_MAX), ...end];
+  }
 }
 
-function ofFuzzer(plan: Plan, name: FuzzerName, { facts }: Violation): string[] {
-  const calls = callsOfFuzzer(plan.seed, stepsOf(plan), FUZZERS[name]);
+function ofFuzzer(plan: Plan, { facts }: Violation, { name, step }: FailedFuzzer): string[] {
+  const { calls, roles } = callsOfFuzzer(plan.seed, stepsOf(plan), name);
   if (calls.length === 0) return [];
   const all = [...new Set(calls.flatMap(({ node }) => node ?? []))];
   const node = calls.findLast((call) => call.node !== null)?.node ?? null;
@@ -79,10 +127,17 @@ function ofFuzzer(plan: Plan, name: FuzzerName, { facts }: Violation): string[] 
   const since = calls.findLast((call) => isServer && call.node === node && call.kind === "start");
   const current = calls.filter(({ at }) => at >= (since?.at ?? 0));
   const describe = ({ at, node, kind, what }: PastEvent) =>
-    `${`step ${at}`.padStart(10)}  ${(node ?? "-").padEnd(5)} ${kind.padEnd(11)} ${what}`;
+    `${`step ${at}`.padStart(10)}  ${(node ?? "-").padEnd(8)} ${kind.padEnd(11)} ${what}`;
+  const when = step < stepsOf(plan) ? `step ${step}` : `step ${step}, which has the final checks`;
+  const moment = { at: step, label: `${when}: the failure is noticed`, facts, isEnd: true };
+  const lines = describeChosenEvents(current, nodes, facts, [moment], describe);
+  const shown = new Set(lines.flatMap((line) => /^ *step \d+ +(\w+)/.exec(line)?.[1] ?? []));
   return [
-    `Last events${isServer ? ` of ${listOf(nodes)}` : ""} in the fuzzer "${name}" (${NOTATION}):`,
-    ...describeLastEvents(current, nodes, facts, describe),
+    `Events${isServer ? ` of ${listOf(nodes)}` : ""} in the fuzzer "${name}": the last ones, and earlier ones that the facts mention`,
+    `(${NOTATION}):`,
+    ...(isServer ? [] : [PART_NOTATION]),
+    ...[...roles].flatMap(([part, role]) => (shown.has(part) ? `  ${part} is ${role}.` : [])),
+    ...lines,
   ];
 }
 

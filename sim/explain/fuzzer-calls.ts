@@ -27,6 +27,7 @@ import { ObjectReader } from "../../src/core/offload/object-reader.ts";
 import type { RaftEvent, RaftOutput, RaftStatus } from "../../src/core/raft/protocol.ts";
 import { Raft } from "../../src/core/raft/raft.ts";
 import { State } from "../../src/core/state/state.ts";
+import { PART_ROLES, STORY } from "../fuzzers/expectations.ts";
 import { LogDamage } from "../fuzzers/log/log-damage.ts";
 import { SlowStore } from "../fuzzers/offload/slow-store.ts";
 import {
@@ -35,12 +36,13 @@ import {
   describeStatus,
   describeWrite,
 } from "../fuzzers/raft/describe.ts";
-import { type Fuzzer, replaySolo } from "../fuzzers/solo-runs.ts";
+import { FUZZERS, replaySolo } from "../fuzzers/solo-runs.ts";
 import { replaceGlobal } from "../observe/determinism-guard.ts";
 import { describeChanges, describeOperation } from "../observe/event-formatter.ts";
 import { describeFields, describeInstant, describeValue } from "../observe/format.ts";
+import type { FuzzerName } from "../plan/plan.ts";
 import { SimDisk } from "../world/sim-disk.ts";
-import { type PastEvent, PastEvents } from "./last-events.ts";
+import { type PastEvent, PastEvents } from "./chosen-events.ts";
 
 type Class = { readonly name: string; readonly prototype: object };
 type Method = (this: object, ...args: unknown[]) => unknown;
@@ -56,32 +58,48 @@ const PARTS: readonly Class[] = [
 const ONLY_LOOKS =
   /^(constructor|check|status|describe|producer|own|time|offset|belongs|routeTo|roundTrip|(is|knows|gives|needs|must|encode|possible|committed)[A-Z].*|.*(Of|At|In))$/;
 
+export interface FuzzerCalls {
+  readonly calls: readonly PastEvent[];
+  /** What objects stand for, by their names in the calls, such as "Links4". */
+  readonly roles: ReadonlyMap<string, string>;
+}
+
 /** The calls of the failing run, up to its failure. */
-export function callsOfFuzzer(seed: string, steps: number, fuzzer: Fuzzer): readonly PastEvent[] {
-  const recorder = new CallRecorder();
+export function callsOfFuzzer(seed: string, steps: number, name: FuzzerName): FuzzerCalls {
+  // The salvage is tested with whole nodes, whose inner calls would hide their answers.
+  const recorder = new CallRecorder(name === "salvage" ? [] : PARTS);
   try {
-    replaySolo(seed, steps, fuzzer, (step) => recorder.begin(step));
+    replaySolo(seed, steps, FUZZERS[name], (step) => recorder.begin(step));
   } finally {
     recorder.end();
   }
-  return recorder.events.all;
+  return { calls: recorder.events.all, roles: recorder.roles };
 }
 
 class CallRecorder {
   readonly events = new PastEvents();
+  readonly roles = new Map<string, string>();
   readonly #restores: (() => void)[] = [];
   readonly #names = new Map<object, string>();
   readonly #statuses = new WeakMap<Raft, RaftStatus>();
   readonly #operations = new WeakMap<Log, Map<number, DiskOperation>>();
+  readonly #parts: readonly Class[];
   #step = 0;
   #isInPart = false;
+
+  constructor(parts: readonly Class[]) {
+    this.#parts = parts;
+  }
 
   begin(step: number): void {
     this.#step = step;
     if (this.#restores.length > 0) return;
+    this.#restores.push(
+      replaceGlobal(STORY, "tell", (what: string) => this.#say(null, "fault", what)),
+    );
     this.#watchRaft();
     this.#watchLog();
-    for (const part of PARTS) this.#watchCalls(part);
+    for (const part of this.#parts) this.#watchCalls(part);
     this.#note(OutputDraft, ["answer", "notice"], "output");
     this.#note(SlowStore, ["submit"], "output");
     this.#note(SimDisk, ["crash", "fill"], "fault");
@@ -140,7 +158,7 @@ class CallRecorder {
       const results = describeFields(
         Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== false)),
       );
-      if (results !== "") this.#say(name, "output", results);
+      if (results !== "") this.#say(name, "output", results, rest);
       for (const operation of operations) {
         known.set(operation.opId, operation);
         this.#say(name, "disk-submit", describeOperation(operation));
@@ -153,13 +171,21 @@ class CallRecorder {
     const members = Object.entries(Object.getOwnPropertyDescriptors(owner.prototype));
     for (const [method, { value }] of members) {
       if (typeof value !== "function" || ONLY_LOOKS.test(method)) continue;
+      const parameters = parseParameters(value);
       this.#wrap<object>(owner, method, (part, args, proceed) => {
         const name = this.#nameOf(part, owner);
         const kind = /^(advance|alarm)$/.test(method) ? "timer" : "call";
-        if (!method.startsWith("take")) this.#say(name, kind, describeCall(method, args));
+        if (!method.startsWith("take"))
+          this.#say(name, kind, describeCall(method, parameters, args));
         const result = proceed();
         const what = typeof result === "object" ? describeFields(result ?? {}) : `${result ?? ""}`;
-        if (what !== "") this.#say(name, "result", `${method}: ${what}`);
+        if (what !== "")
+          this.#say(
+            name,
+            "result",
+            `${method}: ${what}`,
+            typeof result === "object" ? result : undefined,
+          );
         return result;
       });
     }
@@ -180,11 +206,19 @@ class CallRecorder {
 
   /** Records every call of these methods. */
   #note(owner: Class, methods: readonly string[], kind: string, hasArguments = true): void {
-    for (const method of methods)
+    for (const method of methods) {
+      const parameters = parseParameters(Reflect.get(owner.prototype, method));
       this.#replace(owner, method, (_, args, proceed) => {
-        this.#say(null, kind, `${owner.name}.${describeCall(method, hasArguments ? args : [])}`);
+        const call = describeCall(method, parameters, hasArguments ? args : []);
+        this.#say(
+          null,
+          kind,
+          `${owner.name}.${call}`,
+          args.findLast((arg) => arg instanceof Object),
+        );
         return proceed();
       });
+    }
   }
 
   #replace({ prototype }: Class, method: string, around: Around<object>): void {
@@ -200,16 +234,33 @@ class CallRecorder {
     const known = this.#names.get(part);
     if (known !== undefined) return known;
     const nth = [...this.#names.keys()].filter((each) => each.constructor === part.constructor);
-    this.#names.set(part, nth.length === 0 ? name : `${name}${nth.length + 1}`);
-    return this.#nameOf(part, part.constructor);
+    const numbered = nth.length === 0 ? name : `${name}${nth.length + 1}`;
+    const role = PART_ROLES.get(part);
+    this.#names.set(part, numbered);
+    if (role !== undefined) this.roles.set(numbered, role);
+    return numbered;
   }
 
-  #say(node: string | null, kind: string, what: string): void {
-    this.events.add({ at: this.#step, node, kind, what });
+  #say(node: string | null, kind: string, what: string, value?: unknown): void {
+    this.events.add({ at: this.#step, node, kind, what, value });
   }
 }
 
-function describeCall(method: string, args: readonly unknown[]): string {
-  const values = args.filter((value) => value !== undefined && typeof value !== "function");
-  return `${method}(${values.map((value) => describeValue(value)).join(", ")})`;
+/** The names of a method's parameters, from its source. A destructured one has the empty name. */
+export function parseParameters(method: Method): string[] {
+  let list = /\((.*?)\)\s*\{/s.exec(`${method}`)?.[1] ?? "";
+  const nested = /\{[^{}]*\}|\[[^[\]]*\]|\([^()]*\)/g;
+  while (list.search(nested) >= 0) list = list.replace(nested, "");
+  return list.split(",").map((parameter) => /^\s*_?(\w*)/.exec(parameter)?.[1] ?? "");
+}
+
+/** For example `closed(now 1.500000 s, link 7, why reset)`. */
+function describeCall(method: string, names: readonly string[], args: readonly unknown[]): string {
+  const values = args.flatMap((value, nth) => {
+    if (value === undefined || typeof value === "function") return [];
+    const name = names[nth] ?? "";
+    const isInstant = name === "now" && typeof value === "number";
+    return `${name} ${isInstant ? describeInstant(value) : describeValue(value)}`.trimStart();
+  });
+  return `${method}(${values.join(", ")})`;
 }

@@ -6,6 +6,12 @@ import { describeValue, framesOf } from "../observe/format.ts";
 /** Enough to find the check and its caller. */
 const CHECK_FRAMES = 3;
 
+/** Says what an object under test stands for, if a fuzzer has several. A failure shows it. */
+export const PART_ROLES: WeakMap<object, string> = new WeakMap();
+
+/** `tell` adds a line to the events, for a fault that no call shows. It exists only while a failure is explained. */
+export const STORY: { readonly tell?: (what: string) => void } = {};
+
 /** The first line of the message is the broken rule, and each further line is a fact. */
 export class BrokenPromise extends Error {}
 

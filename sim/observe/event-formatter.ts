@@ -28,6 +28,8 @@ export interface FormattedEvent {
   readonly what: string;
   /** For a message that was sent or received: the same object at both ends. */
   readonly message?: RaftMessage;
+  /** For a request or an answer: all that it holds. */
+  readonly value?: unknown;
 }
 
 /** These faults show when they strike. */
@@ -49,65 +51,65 @@ export class EventFormatter implements Observer {
   }
 
   nodeStarted({ name, life }: Computer): void {
-    this.#say(name, "start", `starts, life ${life}`);
+    this.say(name, "start", `starts, life ${life}`);
   }
 
   nodeCrashed({ name }: Computer, kind: CrashKind, loss: CrashLoss): void {
     const { lostBytes, tornWrites, lostNames } = loss;
     const lost = `${lostBytes} bytes lost, ${tornWrites} writes torn, ${lostNames} names undone`;
-    this.#say(name, "crash", `${kind === "power" ? "loses its power" : "crashes"}: ${lost}`);
+    this.say(name, "crash", `${kind === "power" ? "loses its power" : "crashes"}: ${lost}`);
     this.#seen.delete(name);
   }
 
   nodeStopped({ name }: Computer, how: Stopped): void {
-    this.#say(name, "stop", how.kind === "clean" ? "stops" : `stops by itself: ${how.why}`);
+    this.say(name, "stop", how.kind === "clean" ? "stops" : `stops by itself: ${how.why}`);
     this.#seen.delete(name);
   }
 
   nodePaused({ name }: Computer): void {
-    this.#say(name, "pause", "is paused");
+    this.say(name, "pause", "is paused");
   }
 
   nodeResumed({ name }: Computer): void {
-    this.#say(name, "resume", "resumes");
+    this.say(name, "resume", "resumes");
   }
 
   diskLost({ name }: Computer): void {
-    this.#say(name, "disk-lost", "stays down: its disk is damaged");
+    this.say(name, "disk-lost", "stays down: its disk is damaged");
   }
 
   diskReplaced({ name }: Computer, ageMs: number | null): void {
     const what = ageMs === null ? "empty" : `back in its state of ${ageMs} ms ago`;
-    this.#say(name, "disk-replaced", `its disk is ${what}`);
+    this.say(name, "disk-replaced", `its disk is ${what}`);
   }
 
   writeLost({ name }: Computer, how: string): void {
-    this.#say(name, "write-lost", `its disk loses a write: ${how}`);
+    this.say(name, "write-lost", `its disk loses a write: ${how}`);
   }
 
   bitsRotted({ name }: Computer, bits: number): void {
-    this.#say(name, "rot", `${bits} bits flip on its disk`);
+    this.say(name, "rot", `${bits} bits flip on its disk`);
   }
 
   mishapBegan(fault: PlannedFault): void {
-    if (!HAS_OWN_EVENTS.test(fault.kind)) this.#say(null, "fault", describeFields(fault));
+    if (!HAS_OWN_EVENTS.test(fault.kind)) this.say(null, "fault", describeFields(fault));
   }
 
   noticed({ name }: Computer, { level, what, facts }: Notice): void {
     const kind = level === "warn" || level === "error" ? "warning" : "log";
-    this.#say(name, kind, describeFields({ kind: what, ...facts }));
+    this.say(name, kind, describeFields({ kind: what, ...facts }));
   }
 
   pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
-    this.#say(null, "cut", `${from.join(" ")} ${isBothWays ? "<-x->" : "-x->"} ${to.join(" ")}`);
+    this.say(null, "cut", `${from.join(" ")} ${isBothWays ? "<-x->" : "-x->"} ${to.join(" ")}`);
   }
 
   pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
-    this.#say(null, "mend", `${from.join(" ")} and ${to.join(" ")}`);
+    this.say(null, "mend", `${from.join(" ")} and ${to.join(" ")}`);
   }
 
   healed(): void {
-    this.#say(null, "heal", "all faults are over");
+    this.say(null, "heal", "all faults are over");
   }
 
   afterTurn({ name, raft }: Computer): void {
@@ -115,16 +117,16 @@ export class EventFormatter implements Observer {
     if (raft === null || raft === before) return;
     this.#seen.set(name, raft);
     const changes = describeChanges(before, raft);
-    if (changes.length > 0) this.#say(name, "turn", changes.join(", "));
+    if (changes.length > 0) this.say(name, "turn", changes.join(", "));
   }
 
   operationSubmitted({ name }: Computer, operation: DiskOperation): void {
-    this.#say(name, "disk-submit", describeOperation(operation));
+    this.say(name, "disk-submit", describeOperation(operation));
   }
 
   operationCompleted({ name }: Computer, operation: DiskOperation, result: DiskResult): void {
     const how = result.kind === "failed" ? `failed, ${result.code}` : "done";
-    this.#say(name, "disk-done", `${describeOperation(operation)}: ${how}`);
+    this.say(name, "disk-done", `${describeOperation(operation)}: ${how}`);
   }
 
   frameSent(
@@ -134,33 +136,38 @@ export class EventFormatter implements Observer {
     frame: FrozenBytes,
     message: RaftMessage | null,
   ): void {
-    if (message === null) this.#say(name, "send-frame", `to ${to}: ${describeFrame(frame, lane)}`);
-    else this.#say(name, "send", `to ${to}: ${describeMessage(message)}`, message);
+    if (message === null) this.say(name, "send-frame", `to ${to}: ${describeFrame(frame, lane)}`);
+    else this.say(name, "send", `to ${to}: ${describeMessage(message)}`, { message });
   }
 
   frameTaken({ name }: Computer, from: NodeId, message: RaftMessage | null): void {
-    if (message === null) this.#say(name, "take-frame", `a frame from ${from}`);
-    else this.#say(name, "take", `from ${from}: ${describeMessage(message)}`, message);
+    if (message === null) this.say(name, "take-frame", `a frame from ${from}`);
+    else this.say(name, "take", `from ${from}: ${describeMessage(message)}`, { message });
   }
 
   offered({ name }: Computer, request: ClientRequest): void {
-    this.#say(name, "request", describeCall(request));
+    this.say(name, "request", describeCall(request), { value: request });
   }
 
   answered({ name }: Computer, answer: Answer): void {
-    this.#say(name, "answer", describeCall(answer));
+    const { kind: _, requestId: __, joined: ___, ...value } = { joined: null, ...answer };
+    this.say(name, "answer", describeCall(answer), { value });
   }
 
-  #say(node: NodeId | null, kind: string, what: string, message?: RaftMessage): void {
-    const at = this.#stage?.now ?? (0 as Instant);
-    this.#tell({ at, node, kind, what, ...(message === undefined ? {} : { message }) });
+  protected say(
+    node: NodeId | null,
+    kind: string,
+    what: string,
+    more?: Pick<FormattedEvent, "message" | "value">,
+  ): void {
+    this.#tell({ at: this.#stage?.now ?? (0 as Instant), node, kind, what, ...more });
   }
 }
 
 /** A request or an answer, with its number. */
 function describeCall(call: ClientRequest | Answer): string {
   const { kind, requestId, joined: _, ...fields } = { joined: null, ...call };
-  return `${kind} #${requestId} ${describeFields(fields, 1)}`.trimEnd();
+  return `${kind} #${requestId} ${describeFields(fields)}`.trimEnd();
 }
 
 /** A message that is not one of Raft. */

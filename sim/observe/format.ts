@@ -1,6 +1,6 @@
 // Formats counts and operations for reports and traces.
 
-import type { Draft, EntryHead } from "../../src/core/entries/entry.ts";
+import { type Draft, type EntryHead, isMarker } from "../../src/core/entries/entry.ts";
 import type { PlannedTask } from "../clients/operator.ts";
 import type { Target } from "../plan/plan.ts";
 
@@ -68,7 +68,7 @@ export function isFrame(fact: string): boolean {
 
 const DEPTH_MAX = 3;
 const ITEMS_MAX = 6;
-const CHARS_MAX = 200;
+const CHARS_MAX = 240;
 
 /** Any value on a part of a line. It counts bytes, and shortens long lists. */
 export function describeValue(value: unknown, depth = 0): string {
@@ -96,7 +96,10 @@ function describeEntry(entry: Draft & Partial<EntryHead>, depth: number): string
     control === undefined ? kind : describeFields(control, depth),
     count > 0 ? `count ${count}` : "",
     partition === undefined ? "" : `partition ${describeValue(partition, depth)}`,
-    producerId > 0 ? `producer ${producerId} epoch ${epoch} sequence ${sequence}` : "",
+    producerId > 0 ? `producer ${producerId} epoch ${epoch}` : "",
+    producerId > 0 && !isMarker(entry) ? `sequence ${sequence}` : "",
+    entry.transaction === undefined ? "" : `transaction ${entry.transaction}`,
+    entry.isCompacted === true ? "compacted" : "",
   ];
   return `{${parts.filter((part) => part !== "").join(", ")}}`;
 }

@@ -130,6 +130,8 @@ export interface Observer {
   attach?(stage: Stage): void;
   /** An operation of the object store took effect. The node may be down by now. */
   storeApplied?(node: Computer, operation: StoreOperation, result: StoreResult): void;
+  /** The object store answers a request. A failed write or deletion may still take effect. */
+  storeAnswered?(node: Computer, operation: StoreOperation, result: StoreResult): void;
   nodeStarted?(node: Computer): void;
   /** The node has crashed: `host` is null, and the disk is as the crash left it. */
   nodeCrashed?(node: Computer, kind: CrashKind, loss: CrashLoss): void;
@@ -241,6 +243,8 @@ export interface Observer {
   kafkaAsked?(node: Computer, asked: KafkaRequest): void;
   /** The broker responds to it. The response may still be lost. */
   kafkaAnswered?(node: Computer, asked: KafkaRequest, response: unknown): void;
+  /** A program has called the client library or got a result, or its handler has begun or ended. */
+  programDid?(program: string, what: string): void;
   /** A client's call has its outcome. */
   returned?(call: Call): void;
   /**

@@ -55,6 +55,11 @@ export class Observers {
     for (const method of methods) method(...facts);
   }
 
+  /** Whether any observer has this hook. */
+  has(hook: Hook): boolean {
+    return this.#observers.some((observer) => observer[hook] !== undefined);
+  }
+
   /** The first thing that an observer still waits for; null if there is none. */
   outstanding(): Omit<Violation, "at"> | null {
     for (const observer of this.#observers) {

@@ -21,7 +21,7 @@ export function describePlan(plan: Plan): string[] {
   const troubles = `lost ${network.dropPerMille}, ${twice}, reordered ${network.reorderPerMille} per mille`;
   const clients = `lost ${network.clientDropPerMille}, late ${network.clientLatePerMille} per mille`;
   const lines = [
-    ["why", plan.why.join(" ")],
+    ["purpose", plan.why.join(" ")],
     ...Object.entries(plan.rows ?? {}).map(([heading, names]) => [heading, names.join(", ")]),
     ["fuzzers", fuzzersOf(plan).join(", ")],
     ["cluster", `${describeNodes(plan)}, ${election}, heartbeat ${options.heartbeatIntervalMs} ms`],

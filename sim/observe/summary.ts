@@ -103,11 +103,16 @@ export function summarizePlan(plan: Plan): string[] {
     .map(([activity]) => activity);
   const world = `clocks, disks${plan.store ? ", object store" : ""} and network`;
   return [
-    ...paragraph("Why", plan.why.join(" ")),
+    ...paragraph("Purpose", describePurpose(plan)),
     ...paragraph("Cluster", `${plural(plan.nodes, "node")} of Cairn with simulated ${world}`),
     ...paragraph("Workload", activities.join(", ")),
     ...paragraph("Fuzzers", fuzzersOf(plan).join(", ")),
   ];
+}
+
+/** What the author of a plan wanted to test. A reader must not take it for the cause of a failure. */
+function describePurpose({ why }: Plan): string {
+  return why.length === 0 ? "" : `${why.join(" ")} (The plan says this; it is no diagnosis.)`;
 }
 
 /** Counts the faults that really begin. A run may leave out some of its plan. */

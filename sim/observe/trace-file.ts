@@ -4,7 +4,8 @@
 
 import type { NodeId } from "../../src/core/base/ids.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
-import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
+import type { EventFormatter, FormattedEvent } from "./event-formatter.ts";
+import { WorkFormatter } from "./work-formatter.ts";
 
 type VectorClock = ReadonlyMap<string, number>;
 
@@ -28,7 +29,7 @@ export function formOf(file: string): TraceForm {
 export function traceInto(form: TraceForm, write: (text: string) => void): EventFormatter {
   const clocks = new VectorClocks();
   if (form === "shiviz") write(`${SHIVIZ_PARSER}\n\n`);
-  return new EventFormatter((formatted) => {
+  return new WorkFormatter((formatted) => {
     const host = formatted.node ?? RUN_HOST;
     const clock = clocks.tick(host, formatted);
     write(form === "shiviz" ? encodeShiviz(host, clock, formatted) : encodeRow(clock, formatted));

@@ -28,6 +28,7 @@ import { EventLoop } from "./event-loop.ts";
 import { KafkaSocket } from "./kafka/kafka-socket.ts";
 import { NodeService, REQUEST_IDS } from "./node-service.ts";
 import { type ChannelParts, type Line, SimChannel } from "./sim-channel.ts";
+import { watchClient } from "./watched-client.ts";
 
 /** What a program has besides the global timers and clocks. */
 export interface Environment {
@@ -42,6 +43,8 @@ export interface Environment {
   partsFor(address: string, line?: Line): ChannelParts;
   /** Null if no node listens there. */
   dialKafka(address: string, line?: Line): KafkaSocket | null;
+  /** Adds to the events what the library's calls do not show. Undefined if nobody watches. */
+  readonly note?: ((what: string) => void) | undefined;
   /** Says what the program waits for, in case the run fails because it never ends. */
   waitsFor(what: string | null): void;
   /** Calls `task` whenever a node becomes leader, before any client could know. */
@@ -120,7 +123,17 @@ export class ProgramHost implements Observer {
       const service = parts.findService();
       return service && new KafkaSocket(service, parts, world.observers);
     };
+    const isWatched = world.observers.has("programDid");
     for (const [name, program] of this.#programs) {
+      // A name may go on to say what the program checks.
+      const [actor = name] = name.split(":");
+      const tell = (who: string, what: string) => world.observers.notify("programDid", who, what);
+      let clientCount = 0;
+      const makeWatchedClient: Environment["connect"] = (options, line) => {
+        const [client, who] = [makeClient(options, line), `${actor}, client ${++clientCount}`];
+        watchClient(client, (what) => tell(who, what));
+        return client;
+      };
       running.set(name, null);
       program({
         stage: world,
@@ -128,7 +141,8 @@ export class ProgramHost implements Observer {
         loop,
         prng: prng.fork(name),
         healed,
-        connect: makeClient,
+        connect: isWatched ? makeWatchedClient : makeClient,
+        note: isWatched ? (what) => tell(actor, what) : undefined,
         partsFor,
         dialKafka,
         waitsFor: (what) => void running.set(name, what),

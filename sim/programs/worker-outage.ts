@@ -8,6 +8,7 @@
 
 import type { CairnClient, RunningWorker, TopicRecord } from "../../src/client/client.ts";
 import { retryTopicName } from "../../src/client/workers/retry-topics.ts";
+import { describeInstant } from "../observe/format.ts";
 import { type ProgramOf, WORKERS_PREFIX } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { createOwnTopic, repeat, report } from "./schedule.ts";
@@ -139,14 +140,19 @@ export class WorkerOutage {
     const copies = [this.#dead, ...this.#retryTopics].flatMap((name) => this.#logged(name));
     const { size } = new Set(copies.map(({ text }) => text));
     if (size <= ASIDE_MAX) return;
-    const outage = `the database of ${this.#jobs} was down for ${this.#planned.outageMs} ms`;
+    const outage = `the database of ${this.#jobs} was down from ${describeInstant(this.#downAtMs * 1000)} to ${describeInstant((this.#downAtMs + this.#planned.outageMs) * 1000)}`;
     report(this.#environment, "outage-spares", outage, `${size} healthy records were set aside`);
   }
 
   #checkGate(nowMs: number): void {
     const { rateCalls } = this.#planned;
     const fail = (but: string) =>
-      report(this.#environment, "gate-holds", `a call of ${this.#jobs} began at ${nowMs} ms`, but);
+      report(
+        this.#environment,
+        "gate-holds",
+        `a call of ${this.#jobs} began at ${describeInstant(nowMs * 1000)}`,
+        but,
+      );
     if (this.#isPaused) fail("the worker was paused");
     if ((this.#callsMs.at(-rateCalls) ?? -Infinity) + RATE_PERIOD_MS > nowMs)
       fail(`${rateCalls} others had begun within ${RATE_PERIOD_MS} ms`);

@@ -63,6 +63,8 @@ export class SimStore {
   /** The names of the objects that cannot be deleted. */
   isLocked: (name: string) => boolean = () => false;
   witness: StoreWitness = () => undefined;
+  /** Is told of each answer, also of a failure. */
+  answerWitness: StoreWitness = () => undefined;
   /** How many times longer each operation takes. */
   slowdown = 1;
   /** The names of the objects of which a read has failed or was short. */
@@ -105,6 +107,7 @@ export class SimStore {
             (result.kind !== "read" || result.bytes.length < operation.length)
           )
             this.everUnavailable.add(operation.name);
+          this.answerWitness(user.name, operation, result);
           user.deliver(() => inbox?.storeDone(storeId, result));
         }),
     };

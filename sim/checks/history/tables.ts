@@ -1,6 +1,7 @@
 // Compares what a table has shown with the committed records of its topic. Each key must be as some
 // record has left it, and that record must be no older than what the table has promised to have.
 
+import { describeInstant } from "../../observe/format.ts";
 import { type Finding, violated } from "../violation.ts";
 
 /** A committed record, whether or not compaction has removed it. */
@@ -42,7 +43,7 @@ export function checkSighting(sighting: Sighting, log: readonly TableWrite[]): F
     const values = possible.map(({ isValue, number }) => (isValue ? number : "none"));
     return violated(
       "table-true",
-      `at ${Math.round(atMs)} ms, the table "${table}" has ${key} as ${shown ?? "none"}`,
+      `at ${describeInstant(atMs * 1000)}, the table "${table}" has ${key} as ${shown ?? "none"}`,
       `its topic allows: ${values.join(", ") || "none"}`,
     );
   }

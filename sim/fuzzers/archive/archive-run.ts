@@ -12,7 +12,7 @@ import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/core/log/format/fi
 import type { FramesTarget } from "../../../src/core/log/protocol.ts";
 import { gapOfRound } from "../../../src/core/node/transfer/downloads.ts";
 import { framesIn, packedFramesIn } from "../../checks/disk/archived-frames.ts";
-import { demand } from "../expectations.ts";
+import { demand, STORY } from "../expectations.ts";
 import { bytesOf, PARTITIONS, pointAt, trimOf } from "../log/log-model.ts";
 import { MEMBERS } from "../solo-log.ts";
 import { Copy } from "./copy.ts";
@@ -227,6 +227,8 @@ export class ArchiveRun {
       bytes[at] = (bytes[at] ?? 0) ^ 1;
       if (prng.chance(1, 4)) image.delete(file);
       else image.set(file, prng.chance(1, 4) ? bytes.slice(0, at) : bytes);
+      const harm = image.get(file) === bytes ? "has a flipped bit" : "is cut short";
+      STORY.tell?.(`${file} ${image.has(file) ? `${harm} at position ${at}` : "is deleted"}`);
     }
     if (hasManyPacks) this.#harmAmongPacks(image);
     disk.replace(image);
@@ -270,6 +272,8 @@ export class ArchiveRun {
       const { file, at, end } = this.#prng.pick(some);
       const [bytes = new Uint8Array(), wrong] = [image.get(file), this.#prng.between(at, end - 1)];
       image.set(file, bytes.with(wrong, (bytes[wrong] as number) ^ 1));
+      const place = `${isPack ? "pack" : "frame"} at position ${at} of ${file}`;
+      STORY.tell?.(`the ${place} has a flipped bit`);
       if (isPack) this.reached.add("damaged-pack");
     }
   }

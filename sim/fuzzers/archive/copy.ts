@@ -204,7 +204,7 @@ export class Copy {
       const [got, due] = [own, kept.slice(nth, nth + own.length)].map((all) =>
         all.map(({ index }) => index),
       );
-      demandSame("the entries of one read", `${got}`, `${due}`);
+      demandSame("the entries of one read", got, due);
     }
   }
 

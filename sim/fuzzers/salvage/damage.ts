@@ -39,7 +39,7 @@ function kindOf(file: string): string {
 
 export class Damage {
   readonly image: Map<string, Uint8Array>;
-  /** For the report of a failure. */
+  /** One line for each harm, for the report of a failure. */
   readonly story: string[] = [];
   readonly #prng: Prng;
   readonly #frames: readonly PlacedFrame[];
@@ -105,6 +105,9 @@ export class Damage {
     if (harm === "deleted") this.image.delete(file);
     else this.image.set(file, harm === "cut short" ? bytes.slice(0, at) : bytes);
     this.#reached.add(harm).add(kindOf(file) as Situation);
-    this.story.push(`${file.replace(/^0+/, "")} ${harm} at ${at}/${blockBytes} of ${bytes.length}`);
+    const isBlock = harm === "zeroed" || harm === "unreadable";
+    const where = isBlock ? `from position ${from} to ${from + blockBytes}` : `at position ${at}`;
+    const damaged = `${file} (${bytes.length} bytes) was ${harm}`;
+    this.story.push(harm === "deleted" ? damaged : `${damaged} ${where}`);
   }
 }

@@ -12,6 +12,7 @@ import { storeFile } from "../../../src/core/log/format/file-names.ts";
 import { paddedLength } from "../../../src/core/log/format/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
+import { plural } from "../../observe/format.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { demand } from "../expectations.ts";
 import { Audit, type Report } from "./audit.ts";
@@ -26,6 +27,12 @@ import { startWriters, Workload } from "./workload.ts";
 /** The mean number of steps between two recoveries, and between two backups. */
 const RECOVER_EVERY = 60;
 const BACK_UP_EVERY = 100;
+
+const STOP_WORDS = {
+  clean: "the node stopped cleanly",
+  process: "the process crashed",
+  power: "the node lost its power",
+} as const;
 
 export class SalvageRun {
   readonly #prng: Prng;
@@ -68,8 +75,13 @@ export class SalvageRun {
     try {
       this.#recover({ before, after, frames, isCleanStop: how === "clean" });
     } catch (error) {
-      const given = `stop: ${how}${this.#backup === null ? "" : ", with a backup"}`;
-      (error as Error).message += ` (recovery ${this.#life + 1}; ${[given, ...story].join("; ")})`;
+      const steps = [
+        ...(this.#life === 0 ? [] : [`the log had been recovered ${plural(this.#life, "time")}`]),
+        ...(this.#backup === null ? [] : ["a backup was taken"]),
+        STOP_WORDS[how],
+        ...story,
+      ];
+      (error as Error).message += steps.map((step) => `\nbefore the recovery: ${step}`).join("");
       throw error;
     }
     this.#backup = null;

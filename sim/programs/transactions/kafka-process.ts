@@ -223,9 +223,14 @@ export class KafkaProcess implements Session {
     const commits = ending === "commit" && isOwner;
     if (!commits) transaction.outcome = "aborted";
     if (commits && position !== null) void this.#askBeside(position);
+    this.#worker.note(transaction, commits ? "asks to commit" : "asks to abort");
     const committed = commits ? await end(true) : null;
     const ended = committed ?? (await end(false));
     if (ended !== null) transaction.outcome = committed === null ? "aborted" : "committed";
+    this.#worker.note(
+      transaction,
+      ended === null ? "gets no answer" : `has ${transaction.outcome}`,
+    );
     if (ended === null || !isOwner) return false;
     if (!this.#isOld) return this.#adopt(ended);
     // In the old protocol only a new epoch keeps a late request out of the next transaction.

@@ -46,6 +46,9 @@ export function noteRead(
   }
   position.next = Math.max(from, end);
   const at = stage.now;
+  environment.note?.(
+    `${reader} gets offsets ${[...records.keys()].join(", ") || "none"} of ${topic}/${partition}, and moves from ${from} to ${end}`,
+  );
   context.history.committedReads.push({ reader, topic, partition, from, end, records, at });
   return [...records.values()];
 }

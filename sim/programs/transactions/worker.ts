@@ -2,6 +2,7 @@
 // and which fault strikes in its middle, and it keeps the history. A process adds the protocol.
 
 import { NEVER } from "../../../src/core/base/ids.ts";
+import { describeRecords } from "../../checks/history/client-log.ts";
 import { nameOf } from "../../clients/client-topics.ts";
 import type { RecordId, Transaction } from "../../clients/history.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
@@ -109,7 +110,16 @@ export class Worker {
     history.transactions.push(transaction);
     // The cluster may have been restored since the last one.
     history.beginAnew(this.#client);
+    this.note(transaction, "begins");
     return transaction;
+  }
+
+  /** Adds a step of a transaction to the events of the run. */
+  note({ records }: Transaction, what: string): void {
+    const { note } = this.environment;
+    if (note === undefined) return;
+    const content = records.length === 0 ? "" : ` with ${describeRecords(records)}`;
+    note(`the transaction of ${this.name}${content} ${what}`);
   }
 
   /** Appends twice to two topics, with a fault in between. Returns how the transaction must end. */
@@ -118,6 +128,7 @@ export class Worker {
     const { faults, timeoutMs } = this.planned;
     if (!(await this.#append(transaction, session))) return "abort";
     const fault = context.isClosing ? "none" : prng.pick(faults);
+    if (fault !== "none") this.note(transaction, `meets the fault "${fault}"`);
     if (fault === "crash") return "crash";
     if (fault === "late-requests") session.repeatRequests();
     if (fault === "late-commit") session.interceptEnd?.("late");

@@ -9,7 +9,6 @@ import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { BatchProgress } from "../../../sim/commands/batch-progress.ts";
-import { describeLastEvents, type PastEvent } from "../../../sim/explain/last-events.ts";
 
 const root = fileURLToPath(new URL("../../../", import.meta.url));
 let folder: string;
@@ -77,18 +76,21 @@ describe("a failure", () => {
     expect(code).toBe(1);
     expect(text).toMatch(/^The smaller plan has .* \(\d+ of \d+ events\)/m);
     const [, node] = /promise-append does not hold, at .* on (n\d)/.exec(text) ?? [];
-    const events = `^Last events of ${node}.*${node} +take +from n\\d: append-request.*${node} +send +to n\\d: append-reply`;
+    const events = `^Events of ${node}.*${node} +take +from n\\d: append-request.*${node} +send +to n\\d: append-reply`;
     expect(text).toMatch(new RegExp(`${events}.*^ {2}The rule: A node confirms`, "ms"));
-    expect(text).toMatch(/^replay: npm run sim -- --seed 17\nFAIL seed 17: .*\n$/m);
+    expect(text).toMatch(/^replay: npm run sim -- --seed 17\nFAIL seed 17 \(shrunk\): .*\n$/m);
     const again = await sim(/^shrunk: npm run sim -- (.*)/m.exec(text)?.[1] ?? "");
     expect([again.code, violationIn(again.text)]).toEqual([1, violationIn(text)]);
+    const outcomeIn = (all: string) =>
+      /^FAIL [^:]*: (.*)/m.exec(all)?.[1]?.replace(/ in [\d.]+ s/, "");
+    expect(outcomeIn(text)).toBe(outcomeIn(again.text));
   });
 
   test("of a fuzzer in a batch has its rule as the headline, and its calls instead of a story", async () => {
     acknowledgeEarly();
     const { code, text } = await sim("--seeds 3 --profile fuzzers");
     expect(code).toBe(1);
-    expect(text).toMatch(/^Last events .*in the fuzzer "raft".* take +from \w+: append-request/ms);
+    expect(text).toMatch(/^Events .*in the fuzzer "raft".* take +from \w+: append-request/ms);
     expect(text).toMatch(
       /^safety: consensus breaks the rule that .*\n.*"raft" finds this in step/m,
     );
@@ -110,7 +112,7 @@ describe("a failure", () => {
   test("of the README's property is explained, with a command that replays it", async () => {
     acknowledgeEarly();
     const { text } = await runProperty("assertPlan");
-    expect(text).toMatch(/Last events of n\d.*The rule: A node confirms/s);
+    expect(text).toMatch(/Events of n\d.*The rule: A node confirms/s);
     const again = await sim(/replay: npx cairn sim (.*)/.exec(text)?.[1] ?? "");
     expect(text).toContain(/safety: .*/.exec(again.text)?.[0]);
   });
@@ -180,20 +182,4 @@ test("a batch shows its progress without a terminal, also while no seed ends", (
   vi.advanceTimersToNextTimer();
   progress.stop();
   expect(write.mock.calls.join()).toMatch(/1 of 5 seeds after \d+ s; running 1 and 3/);
-});
-
-test("heartbeats do not hide the last events, and an old event of a named entry is shown", () => {
-  const event = (kind: string, what: string, node = "n0") => ({ at: 0, node, kind, what });
-  const writes = Array.from({ length: 50 }, (_, nth) => event("turn", `commit ${100 + nth}`));
-  const events: PastEvent[] = [
-    event("take", "entries 5-9"),
-    event("take", "entries 10-12"),
-    ...writes,
-    event("take", "entry 7", "n1"),
-    ...Array.from({ length: 500 }, (_, nth) => event("take", `heartbeat round ${nth}`)),
-  ];
-  const lines = describeLastEvents(events, ["n0"], ["n0 has lost 7@2"], ({ what }) => what);
-  expect(lines.filter((line) => line.startsWith("entr"))).toEqual(["entries 5-9"]);
-  const heartbeats = ["heartbeat round 0", "heartbeat round 499 (the last of 500)"];
-  expect(lines.slice(-3)).toEqual(["commit 149", ...heartbeats]);
 });

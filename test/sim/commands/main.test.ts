@@ -145,7 +145,8 @@ describe("npm run sim", () => {
   test("runs a plan from a file and prints why it was kept", async () => {
     const { code, lines } = await run("--plan", SCENARIO);
     expect(code).toBe(0);
-    expect(lines[0]).toMatch(/^Why {7}A node grants its vote and loses power/);
+    expect(lines[0]).toMatch(/^Purpose {3}A node grants its vote and loses power/);
+    expect(lines.join(" ").replace(/ +/g, " ")).toContain("it is no diagnosis");
     expect(lines.at(-1)).toMatch(/^PASS plan .*vote-forgotten-by-power-loss\.json: 3 nodes, /);
   });
 

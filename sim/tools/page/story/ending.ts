@@ -1,7 +1,7 @@
 // The summary of a simulated run that has ended.
 
 import { ruleOf } from "../../../checks/violation.ts";
-import { nodesNamed } from "../../../explain/last-events.ts";
+import { nodesNamed } from "../../../explain/fact-references.ts";
 import { isFrame, plural } from "../../../observe/format.ts";
 import type { RunReport } from "../../../run.ts";
 import { nameOf } from "../../../world/server.ts";
