@@ -40,6 +40,9 @@ const OTHERS_AT_MOMENT = 6;
 /** Several moments divide the lines of one, down to this share. */
 const SHARE_MIN = 0.5;
 const LANDMARKS_MAX = 10;
+/** A quiet program keeps its last steps beside a busy one. */
+const STEPS_PER_PROGRAM = 3;
+const PROGRAMS_MAX = 6;
 const MENTIONS_MAX = 12;
 const MENTIONS_PER_NAME = 5;
 /** The answer that a fact refers to is among so many before its moment. */
@@ -61,10 +64,12 @@ const LANDMARK_KINDS =
   /^(start|crash|stop|pause|resume|cut|mend|heal|fault|rot|warning|write-lost|disk-(lost|replaced))$/;
 const LANDMARK_WORDS =
   /truncat|install|: failed, (?!ENOENT)|^term [1-9]|(?<!^term 0, )becomes (leader|follower)/;
+const PROGRAM_FAULTS = /is cut off|is connected again|has lost partition|meets the fault/;
 /** These have the words of a landmark by chance. */
 const WORDY_KINDS = /^(program|call|result|output)$/;
 /** These say little, and there are many. */
-const ROUTINE = /^take-frame |^disk-(submit|done) (read|space|size|list)(?!.*: failed, (?!ENOENT))/;
+const ROUTINE =
+  /^take-frame |^entry \S+ \S+ (digest|noop)|^log (peer-link-up|leader-changed|became-leader)|^disk-(submit|done) (read|space|size|list)(?!.*: failed, (?!ENOENT))/;
 /** The order of these matters, so each one is shown even if an equal one follows. */
 const NEVER_FOLDED = /^(disk-|turn$|call$)/;
 
@@ -143,7 +148,17 @@ function chooseRelated(
 ): [PastEvent, number][] {
   const select = (mentions: Mention) => events.filter(({ what }) => mentions(what));
   const ofEntries = select(findEntriesAndFiles(facts));
+  const steps = events.filter(({ kind }) => kind === "program");
+  const programs = Map.groupBy(steps.toReversed(), ({ what }) => what.split(":", 1)[0]);
   return [
+    ...steps
+      .filter(({ what }) => PROGRAM_FAULTS.test(what))
+      .slice(-PROGRAMS_MAX)
+      .map(once),
+    ...programs
+      .values()
+      .take(PROGRAMS_MAX)
+      .flatMap((own) => own.slice(0, STEPS_PER_PROGRAM).map(once)),
     ...events.filter(isLandmark).slice(-LANDMARKS_MAX).map(once),
     ...events.filter(({ kind }) => kind === "client").map(once),
     ...ofEntries

@@ -68,6 +68,7 @@ export function isFrame(fact: string): boolean {
 
 const DEPTH_MAX = 3;
 const ITEMS_MAX = 6;
+const NUMBERS_MAX = 16;
 const CHARS_MAX = 240;
 
 /** Any value on a part of a line. It counts bytes, and shortens long lists. */
@@ -78,8 +79,9 @@ export function describeValue(value: unknown, depth = 0): string {
   if (value instanceof Map || value instanceof Set) return describeValue([...value], depth);
   if (Array.isArray(value)) {
     const items = value.map((item) => describeValue(item, depth + 1));
-    const left = items.length - ITEMS_MAX;
-    return `[${(left > 1 ? items.toSpliced(ITEMS_MAX - 1, left, `${left} more`) : items).join(", ")}]`;
+    const most = typeof value[0] === "number" ? NUMBERS_MAX : ITEMS_MAX;
+    const left = items.length - most;
+    return `[${(left > 1 ? items.toSpliced(most - 1, left, `${left} more`) : items).join(", ")}]`;
   }
   if ("bodyCrc" in value && "kind" in value) return describeEntry(value as Draft, depth);
   if (value.constructor !== Object && depth > 0) return `a ${value.constructor?.name}`;

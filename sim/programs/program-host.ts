@@ -131,7 +131,7 @@ export class ProgramHost implements Observer {
       let clientCount = 0;
       const makeWatchedClient: Environment["connect"] = (options, line) => {
         const [client, who] = [makeClient(options, line), `${actor}, client ${++clientCount}`];
-        watchClient(client, (what) => tell(who, what));
+        watchClient(client, line, (what) => tell(who, what));
         return client;
       };
       running.set(name, null);

@@ -64,8 +64,10 @@ export class Tables {
       await repeat(environment, { ...this.#planned, atMs: 0 }, () => this.#step(client, near));
       await environment.healed;
       isCut = true;
+      environment.note?.('the client of the table "far" is cut off');
       await this.#outlastTombstones(client);
       isCut = false;
+      environment.note?.('the client of the table "far" is connected again');
       for (const each of [near, far, await this.#load(client, "last")]) await this.#catchUp(each);
       this.#isOver = true;
       await Promise.all(looks);
@@ -171,6 +173,9 @@ export class Tables {
     const summary = `${ends} ${[...rows]}`;
     if (this.#sightings.findLast((each) => each.table === name)?.summary === summary) return;
     const atMs = performance.now();
+    this.#environment.note?.(
+      `the table "${name}" shows ${[...rows].map((row) => row.join("=")).join(" ") || "nothing"}`,
+    );
     this.#sightings.push({
       table: name,
       atMs,

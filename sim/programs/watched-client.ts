@@ -3,7 +3,8 @@
 // run in the same order as without this.
 
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
-import { describeValue } from "../observe/format.ts";
+import { describeInstant, describeValue } from "../observe/format.ts";
+import type { Line } from "./sim-channel.ts";
 
 type Tell = (what: string) => void;
 type Callable = (...args: unknown[]) => unknown;
@@ -14,8 +15,17 @@ const UNWATCHED = new Set(["constructor", "then", "catch", "finally"]);
 const PLAIN_TEXT = /^[ -~]{1,40}$/;
 const DEPTH_MAX = 4;
 
-export function watchClient(client: CairnClient, tell: Tell): void {
+export function watchClient(client: CairnClient, line: Line | undefined, tell: Tell): void {
   new CallWatch(tell).watch(client, "");
+  if (line === undefined) return;
+  let { cutUntil } = line;
+  Object.defineProperty(line, "cutUntil", {
+    get: () => cutUntil,
+    set(instant: number) {
+      cutUntil = instant;
+      tell(`is cut off until ${describeInstant(instant)}`);
+    },
+  });
 }
 
 class CallWatch {
@@ -53,7 +63,8 @@ class CallWatch {
       (value) => {
         if (isTransaction) this.#tell(`${call} has committed`);
         else if (isIterator(value)) this.#watchItems(value, call);
-        else this.#tell(`${call} returns ${describeArguments([value])}`.trimEnd());
+        else if (name !== "close")
+          this.#tell(`${call} returns ${describeArguments([value])}`.trimEnd());
       },
       (error) => {
         const isOpen = error instanceof CairnError && error.isOutcomeUnknown;
@@ -156,6 +167,7 @@ function copyData(value: unknown, depth: number): unknown {
     const text = new TextDecoder().decode(value);
     return PLAIN_TEXT.test(text) ? text : value;
   }
+  if (typeof value === "string") return value.replace(/\s{3,}/g, "…");
   if (value instanceof Error) return `${value}`;
   if (value instanceof AbortSignal || depth > DEPTH_MAX) return undefined;
   if (typeof value !== "object" || value === null) return value;

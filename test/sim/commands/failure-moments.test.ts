@@ -110,8 +110,14 @@ test.each<[string, RegExp[]]>([
       /^kafka-reply Fetch #\d+/,
     ],
   ],
-  ["groups/consumer-finishes-a-lost-partition", [/^program .*consume yields .*partition/]],
-  ["clients/table-outlives-its-tombstones", [/^program .* table\(/]],
+  [
+    "groups/consumer-finishes-a-lost-partition",
+    [/^program .*consume yields .*partition/, /^program .*is cut off until/],
+  ],
+  [
+    "clients/table-outlives-its-tombstones",
+    [/^program .* table\(/, /^program .*the table "far" shows key-/],
+  ],
   ["offloading/archived-object-hides-no-other", [/^store put.*stored/, /^store get.*is archived/]],
 ])("the work of %s is among its events, and its digest stays", async (name, patterns) => {
   const events: FormattedEvent[] = [];
