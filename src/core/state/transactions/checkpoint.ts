@@ -73,17 +73,19 @@ const producer = record<TransactionalProducer>({
   offsets: list(record({ group: text, offsets: OFFSETS })),
 });
 const marker = record<Marker>({ ...pair, partition: count(), outcome: OUTCOME, index: count() });
+const openRanges = list(
+  record<OpenRange>({ producerId: count(), firstOffset: count(), index: count() }),
+);
+const abortedRange = record<DecidedRange>({
+  producerId: count(),
+  firstOffset: count(),
+  endOffset: count(),
+  index: count(),
+});
 const ranges = record<Omit<PartitionRanges, "listedTo">>({
   partition: count(),
-  open: list(record<OpenRange>({ producerId: count(), firstOffset: count(), index: count() })),
-  aborted: list(
-    record<DecidedRange>({
-      producerId: count(),
-      firstOffset: count(),
-      endOffset: count(),
-      index: count(),
-    }),
-  ),
+  open: openRanges,
+  aborted: list(abortedRange),
 });
 const SECTION = record<TransactionsCheckpoint>({
   producers: list(producer),
@@ -98,7 +100,14 @@ export function* encodeTransactions(state: TransactionsCheckpoint): Steps<Uint8A
   const writer = new FieldWriter();
   yield* writeList(writer, producer, state.producers);
   yield* writeList(writer, marker, state.markers);
-  yield* writeList(writer, ranges, state.ranges);
+  writer.varint(state.ranges.length);
+  for (const { partition, open, aborted } of state.ranges) {
+    const before = writer.length;
+    writer.varint(partition);
+    openRanges.write(writer, open);
+    yield writer.length - before;
+    yield* writeList(writer, abortedRange, aborted);
+  }
   return writer.written();
 }
 

@@ -238,11 +238,17 @@ export class TransactionRanges {
   checkpointed(index: LogIndex): PartitionRanges[] {
     const partitions = this.#partitions.values(index).sort((a, b) => a.partition - b.partition);
     return partitions.map((stored) => {
-      const aborted = stored.aborted.values(index).flatMap((own) => own.toArray());
-      aborted.sort((a, b) => a.producerId - b.producerId);
+      const lists = stored.aborted.values(index).sort((a, b) => producerOf(a) - producerOf(b));
+      // PERF: `flatMap` takes ten times as long, and one partition may have a million ranges.
+      const aborted: DecidedRange[] = [];
+      for (const own of lists) for (const range of own.toArray()) aborted.push(range);
       return { ...stored, open: stored.open.all(index), aborted };
     });
   }
+}
+
+function producerOf(own: SharedList<DecidedRange>): number {
+  return own.get(0)?.producerId ?? 0;
 }
 
 /** How many of one producer's ranges end at or before `offset`. */
