@@ -68,8 +68,7 @@ async function until(what: string, isDone: () => boolean | Promise<boolean>): Pr
 
 /** Returns whether the absent member gets a snapshot of this size. */
 async function catchesUp(members: Members, client: CairnClient, bytes: number): Promise<boolean> {
-  const { name: leader } = await client.status();
-  const absent = NAMES.find((name) => name !== leader) as string;
+  const absent = (await client.servers()).find(({ isLeader }) => !isLeader)?.id as string;
   await members.kill(absent);
   const sizes = client.topic("sizes");
   await sizes.append([{ value: `${bytes}` }]);
@@ -77,7 +76,16 @@ async function catchesUp(members: Members, client: CairnClient, bytes: number): 
   for (let left = FILLER_MIB; left > 0; left--) await client.append([{ value }]);
   await client.trim(await client.checkTail());
   await sizes.trim(await sizes.checkTail());
-  await until("a trim", async () => (await client.status()).disk?.segments === 1);
+  // After a large checkpoint the next one may wait for hours, and the trim with it. A start ends that wait.
+  const present = NAMES.filter((name) => name !== absent);
+  await Promise.all(present.map((name) => members.kill(name)));
+  for (const name of present) members.start(name);
+  const trimmed = new Set<string>();
+  await until("a trim", async () => {
+    const { name, disk } = await client.status();
+    if (disk !== null && disk.storeBytes < (FILLER_MIB / 2) * 2 ** 20) trimmed.add(name);
+    return trimmed.size === present.length;
+  });
   members.start(absent);
   const isRefused = () => members.hasSaid("it is too large to send");
   const isRestored = () => members.hasSaid(`size ${bytes}\n`, [absent]);

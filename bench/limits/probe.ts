@@ -1,7 +1,8 @@
 // Is loaded into a process, and tells its parent what it has cost since the last question, or since its start.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { isMainThread } from "node:worker_threads";
+import { readPeakMiB } from "./peak-memory.ts";
 
 export interface Cost {
   /** Of all threads. */
@@ -30,8 +31,7 @@ function watch(): void {
   process.on("message", () => {
     tick();
     const nowMs = toMs(process.cpuUsage());
-    const [, peakKiB] = /VmHWM:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8")) ?? [];
-    const cost: Cost = { cpuMs: nowMs - beganMs, stepMs, peakMiB: Number(peakKiB) / 1024 };
+    const cost: Cost = { cpuMs: nowMs - beganMs, stepMs, peakMiB: readPeakMiB() };
     process.send?.({ cost });
     [beganMs, stepMs] = [nowMs, 0];
     // Resets the peak.

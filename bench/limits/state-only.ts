@@ -9,6 +9,7 @@ import { OBJECTS_MAX } from "../../src/core/state/offload.ts";
 import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { Leader } from "../ageing/leader.ts";
 import { checkpointStepMs } from "../steps.ts";
+import { readPeakMiB } from "./peak-memory.ts";
 import type { Cost } from "./probe.ts";
 
 interface StateCase {
@@ -65,7 +66,7 @@ function measure(work: () => number): Cost {
   const before = process.cpuUsage();
   const stepMs = work();
   const { user, system } = process.cpuUsage(before);
-  return { cpuMs: (user + system) / 1000, stepMs, peakMiB: process.resourceUsage().maxRSS / 1024 };
+  return { cpuMs: (user + system) / 1000, stepMs, peakMiB: readPeakMiB() };
 }
 
 if (import.meta.main) {
