@@ -67,6 +67,19 @@ test.each(["SIGINT", "SIGTERM"] as const)("produce resumes after %s", async (sig
   expect((await run(`consume --topic ${signal}`)).stdout).toBe(input);
 });
 
+test("produce stores no half line if its pipe ends just before the signal arrives", async () => {
+  await run("topics create halves");
+  const producing = start(["produce", "--topic", "halves"], { cwd, openInput: "a\nhalf of" });
+  await run("consume --topic halves --count 1");
+  // A stopped process finds the end and the signal together.
+  producing.child.kill("SIGSTOP");
+  await new Promise((resolve) => producing.child.stdin?.end(resolve));
+  producing.child.kill("SIGINT");
+  producing.child.kill("SIGCONT");
+  expect(await producing.ended).toMatchObject({ code: 130 });
+  expect((await run("consume --topic halves")).stdout).toBe("a\n");
+});
+
 test("a group commits no batch that the reader of its pipe has left", async () => {
   await run("topics create jobs");
   await run("produce --topic jobs", numbers(500));
