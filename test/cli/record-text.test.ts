@@ -44,6 +44,10 @@ test.each([
   '{"value":"","time":"2026-01-31T12:00:00"}',
   '{"value":"","partition":-1}',
   '{"value":"","headers":{"a":1}}',
+  '{"value":"\\ud800"}',
+  '{"value":"","key":"\\ud800"}',
+  '{"value":"","headers":{"\\ud800":""}}',
+  '{"value":"","headers":[{"name":"a","value":"\\ud800"}]}',
 ])("%s is no record", (line) => {
   expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.any(String)]);
 });
@@ -65,6 +69,15 @@ test("JSON may have an object as its value, a map of headers, or the form of kca
   ]);
   for (const line of ["[", '[{"value":"a"}]'])
     expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.stringContaining("jq -c")]);
+});
+
+test("a map of headers may repeat a name", () => {
+  const [record] = parsed({ fromJson: true }, '{"value":"","headers":{"h":"1","2":"","h":"3"}}\n');
+  const headers = ["h=1", "2=", "h=3"].map((pair) => ({
+    name: pair[0],
+    value: Buffer.from(pair.slice(2)),
+  }));
+  expect(record).toMatchObject({ headers });
 });
 
 test.each(["\\t", "\\x09", "\t"])(

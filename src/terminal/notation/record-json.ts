@@ -78,7 +78,7 @@ export function recordOfJson(line: Uint8Array): PlacedRecord | string {
   for (const header of (Array.isArray(listed) ? listed : [listed]).map(Object) as Fields[]) {
     const [name, content] = [header["name"], bytesIn(header, "value", "base64")];
     if (typeof name !== "string" || content === null)
-      return 'has a header without "name" or "value"';
+      return 'has a header without a text as "name" and as "value"';
     headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
   }
   const { isNull, time, partition } = fields;
@@ -110,16 +110,33 @@ function fieldsOf(line: Uint8Array): Fields | string {
     return /^\s*\[/.test(text) ? inArray : "is not JSON in UTF-8";
   }
   if (Array.isArray(fields)) return inArray;
+  if (hasHalfCharacter(fields)) return 'has half of a surrogate pair: give such bytes as "base64"';
   if ("payload" in fields && "tstype" in fields) fields = fromKcat(fields);
   const { value, headers } = fields;
-  if (typeof value === "object" && value !== null)
-    fields = { ...fields, value: findValueSource(line) };
-  const isMap = typeof headers === "object" && headers !== null && !Array.isArray(headers);
+  if (isObject(value)) fields = { ...fields, value: findSource(line, "value") };
+  const isMap = isObject(headers) && !Array.isArray(headers);
   // A single header may stand without its list.
   const isSingle = isMap && "name" in headers && ("value" in headers || "base64" in headers);
-  return isMap && !isSingle
-    ? { ...fields, headers: Object.entries(headers).map(headerOf) }
-    : fields;
+  if (!isMap || isSingle) return fields;
+  // Parsing would keep one header of each name.
+  const pairs = [...(splitObject(findSource(line, "headers")) ?? [])];
+  const listed = pairs.map(([name, json]) => headerOf([name, JSON.parse(json.toString())]));
+  return { ...fields, headers: listed };
+}
+
+/** UTF-8 has no bytes for it. An object as the value is stored as it was typed. */
+function hasHalfCharacter({ value, payload, key, headers }: Fields): boolean {
+  const isHalf = (text: unknown) => typeof text === "string" && !text.isWellFormed();
+  if (isHalf(value) || isHalf(payload) || isHalf(key)) return true;
+  if (headers === undefined) return false;
+  const parts = Object.entries(Object(headers)).flat();
+  return parts.some(
+    (part) => isHalf(part) || Object.values(isObject(part) ? part : {}).some(isHalf),
+  );
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
 }
 
 /** `kcat -J` lists the names and values of headers in turn. */
@@ -136,9 +153,9 @@ function headerOf([name, value]: readonly [unknown, unknown]): Fields {
   return value === null ? { name, value: "", isNull: true } : { name, value };
 }
 
-/** The object or array under "value" as it was typed. Parsing it would round ids above 2^53. */
-function findValueSource({ buffer, byteOffset, length }: Uint8Array): Uint8Array | undefined {
-  return new Map(splitObject(Buffer.from(buffer, byteOffset, length))).get("value");
+/** A field of the line as it was typed. Parsing it would round ids above 2^53. */
+function findSource({ buffer, byteOffset, length }: Uint8Array, name: string): Buffer {
+  return new Map(splitObject(Buffer.from(buffer, byteOffset, length))).get(name) as Buffer;
 }
 
 function bytesIn(fields: Fields, textName: string, base64Name: string): Uint8Array | null {
