@@ -75,3 +75,8 @@ export function timeText(ms: number): string {
     ? `${ms}`
     : local.toISOString().replace("T", " ").slice(0, -1);
 }
+
+/** The hours, minutes and seconds of `timeText`. */
+export function clockText(time: Date): string {
+  return timeText(time.getTime()).slice(-12, -4);
+}

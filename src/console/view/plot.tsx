@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 
+import { clockText } from "./links.ts";
 import type { Series } from "./model.ts";
 
 const PLOT_HEIGHT = 180;
@@ -26,8 +27,7 @@ export function Plot({ label, series, notice }: Props): VNode {
   useEffect(() => {
     const element = box.current as HTMLDivElement;
     const size = () => ({ width: element.clientWidth, height: PLOT_HEIGHT });
-    const times = (_: uPlot, ticks: number[]) =>
-      ticks.map((at) => new Date(at * 1000).toLocaleTimeString());
+    const times = (_: uPlot, ticks: number[]) => ticks.map((at) => clockText(new Date(at * 1000)));
     const options: uPlot.Options = {
       ...size(),
       padding: [10, 40, 0, 0],

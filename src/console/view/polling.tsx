@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import { type Answer, call, pause, REFRESH_MS, type Request } from "./calls.ts";
+import { clockText } from "./links.ts";
 import type { Api } from "./model.ts";
 import { Problem } from "./widgets.tsx";
 
@@ -56,7 +57,7 @@ export function usePolled<Name extends Exclude<keyof Api, "download">>(
       <Problem text={problem} />
       {isOld && at !== null && (
         <p role="status" class="old">
-          Old figures, from {at.toLocaleTimeString()}.
+          Old figures, from {clockText(at)}.
         </p>
       )}
     </>

@@ -123,6 +123,7 @@ function summaryOf(
   const among = query.search === undefined ? "" : ` found among ${page.searched.toLocaleString()}`;
   if (isSearching) return `${count}${among}. Searching…`;
   if (!isFollowing(query)) return `${count}${among}${page.isAtEnd ? ", up to the end" : ""}.`;
+  if (problem !== "") return `${count}${among}. There may be newer ones.`;
   return `${count}${among}. ${hasOpen ? "Paused while a record is open." : "Waiting for new ones."}`;
 }
 
