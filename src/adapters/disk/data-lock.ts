@@ -49,7 +49,7 @@ export class DataDirectoryInUse extends Error {
     const holder = pid === null ? "another process" : `the process with pid ${pid}`;
     super(
       `data directory ${directory} is in use by ${holder}: ` +
-        "stop it first, or give this node a directory of its own",
+        "stop it first; a second node needs a directory of its own",
     );
     this.directory = directory;
     this.pid = pid;

@@ -81,7 +81,10 @@ export function addConsume(root: Command): void {
         ),
       ),
   )
-    .notes(`Example:
+    .notes(`A group commits what was written to standard output, even if a pipe's reader never took it.
+So end with --count or --until, not with \`head\`.
+
+Example:
   cairn consume --topic orders --group export --until end --json > new.jsonl`)
     .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
 }
