@@ -88,7 +88,7 @@ export function addAdmin(root: Command): void {
   addRestartChecks(admin);
   const what = "Delete old records. All before the offset BEFORE are removed.";
   adderTo(admin)("trim <BEFORE>", what, "trim 100000")
-    .option("--topic <NAME>", "in this topic [the log itself]")
+    .option("--topic <NAME>", "in this topic [default]")
     .option("--partition <N>", "in this partition of the topic, from 0")
     .option("--yes", "do not ask")
     .action(async (before, flags) => (await import("../admin.ts")).runTrim(before, flags));

@@ -121,7 +121,7 @@ export function addMirror(root: Command): void {
     .addOption(rare("--skip-gaps", "continue after records that the source has trimmed"))
     .option("--follow", "wait for new records until Ctrl-C")
     .option("--json", "print one JSON object at the end")
-    .notes(`Offsets and times are the target's own (docs/interfaces/mirror.md).
+    .notes(`Records keep their timestamps, but get new offsets (docs/interfaces/mirror.md).
 
 Example:
   cairn mirror --from 10.0.0.1:8400 --from-certs-dir certs \\

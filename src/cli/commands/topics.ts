@@ -40,7 +40,8 @@ export function addTopics(root: Command): void {
   add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
     (await module()).runTopicDescribe(name, flags),
   );
-  const configured = "Change settings of a topic, or add partitions. Others stay as they are.";
+  const configured =
+    "Change settings of a topic, or add partitions. A setting without a flag stays as it is.";
   withSettings(add("configure <NAME>", configured, "configure orders --partitions 6"))
     .option("--partitions <N>", "the new number, never fewer than before")
     .option("--yes", "do not ask if the change deletes records")
