@@ -109,7 +109,9 @@ async function replay(
     const [fate] = await search.fates(units);
     for (const alarm of search.alarms) printLine(`fails without a mutant: ${alarm}`);
     if (fate?.killedBy == null) continue;
-    printLine(`killed by ${nameUnit(fate.killedBy.unit)}: ${fate.killedBy.failure}`);
+    printLine(
+      `killed by ${nameUnit(fate.killedBy.unit)}: ${fate.killedBy.failure.replace(/\s+/g, " ")}`,
+    );
     return 0;
   }
   if (unitCount === 0) throw new UsageError(`--in ${options.in}: no such seed or test file`);
