@@ -19,7 +19,7 @@ const NEED_NO_BOUND: Record<string, string> = {
   "The one method that adds to it also cuts it to its size.": `Cache Vivaldi Member Suspicion Bounds
     Catalogue PackPlan`,
   "It is a list from the options or the state, or a part of one.": `AntiEntropy UserMachine Bootstrap
-    FirstSettings ObjectTotals ObjectUploads`,
+    FirstSettings ObjectTotals ObjectUploads TopicSurvey`,
   "It is a value in a table of the state, whose limits count its items.": "SharedList",
   "It keeps one nonce for each leadership. To forget one too early would stop deletions.":
     "ObjectSweep.#own",

@@ -76,15 +76,13 @@ export function addConsume(root: Command): void {
       .option("--count <N>", "at most N records; without --until, wait for N")
       .option("-f, --follow", "wait for new records until Ctrl-C")
       .addOption(
-        new Option("-g, --group <NAME>", "continue where this group stands, and commit").conflicts(
-          "partition",
-        ),
+        new Option(
+          "-g, --group <NAME>",
+          "continue this group, and commit what is written",
+        ).conflicts("partition"),
       ),
   )
-    .notes(`A group commits what was written to standard output, even if a pipe's reader never took it.
-So end with --count or --until, not with \`head\`.
-
-Example:
+    .notes(`Example:
   cairn consume --topic orders --group export --until end --json > new.jsonl`)
     .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
 }
