@@ -21,6 +21,7 @@ const COPIED = [
   "dist/bench",
   "dist/test/suites/mutants/mechanical",
   "test/core",
+  "test/suites/old-data",
   "test/effort.ts",
   "test/naming.ts",
 ];
