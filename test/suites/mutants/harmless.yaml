@@ -219,8 +219,8 @@ raft/leader/leader Leader.#refuse:
 raft/leader/leader Leader.#append:
   code: 64d68d8b92
   judgements:
-    - kind: equivalent
-      why: The entry gets an optional field that is undefined, which no reader tells from an absent one.
+    - kind: tolerable
+      why: The entry gets an optional field that is undefined. Only a user's state machine that lists the keys of its `head` could tell that from an absent one.
       mutants:
         - draft.control !== undefined => true
         - draft.partition !== undefined => true
@@ -428,8 +428,8 @@ raft/outbox Outbox.take:
 raft/peer-logs PeerLogs.isWaitLimited:
   code: 7df44c15b7
   judgements:
-    - kind: equivalent
-      why: It has a meaning only while `awaited` names a peer, and admit sets it whenever it sets that.
+    - kind: tolerable
+      why: A host of the library sees true before the first admit. It has a meaning only while `awaited` names a peer, and admit sets it whenever it sets that.
       mutants:
         - false => true
 raft/peer-logs PeerLogs.reported:
