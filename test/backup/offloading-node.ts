@@ -138,8 +138,8 @@ export class OffloadingNode extends ArchivedNode {
 /** What a command prints to standard output, and its error. */
 export async function printedBy(run: () => Promise<void>) {
   const lines: string[] = [];
-  const write = vi.spyOn(Output.prototype, "line").mockImplementation(async (line) => {
-    lines.push(line);
+  const write = vi.spyOn(Output.prototype, "write").mockImplementation(async (text) => {
+    lines.push(...String(text).split("\n").slice(0, -1));
   });
   const error = await run().then(
     () => null,

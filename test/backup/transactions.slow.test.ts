@@ -85,8 +85,8 @@ async function story(between: (node: ArchivedNode, step: number) => unknown, opt
 /** The outcome of each record of a topic, as `cairn log dump` prints it. */
 async function outcomesIn(directory: string, name: string): Promise<string[]> {
   let text = "";
-  const write = vi.spyOn(Output.prototype, "line").mockImplementation(async (line) => {
-    text += `${line}\n`;
+  const write = vi.spyOn(Output.prototype, "write").mockImplementation(async (written) => {
+    text += written;
   });
   await runDump(directory, { values: true, json: true }).finally(() => write.mockRestore());
   const entries = text

@@ -29,6 +29,10 @@ test("results, notes and the client's warnings have one line each", async () => 
   const stream = new PassThrough();
   await new Output(stream).line(HOSTILE);
   expect(String(stream.read())).toBe(`${SHOWN}\n`);
+  const gathering = new Output(stream);
+  await gathering.gatherLine(HOSTILE);
+  await gathering.flush();
+  expect(String(stream.read())).toBe(`${SHOWN}\n`);
   const write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
   printNote([HOSTILE, "next"]);
   expect(write.mock.calls.join("")).toBe(`${SHOWN}\nnext\n`);

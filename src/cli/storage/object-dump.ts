@@ -50,8 +50,7 @@ async function printObject(store: OffloadStore, name: string, flags: DumpFlags):
     }
     return left > 0;
   });
-  await finish(reading);
-  await output.flush();
+  await finish(reading).finally(() => output.flush());
   return damage;
 }
 
