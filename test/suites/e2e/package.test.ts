@@ -89,7 +89,10 @@ describe("the packed package", () => {
     const page = readFileSync(join(packed, "dist", "sim", "tools", "page", "page.html"), "utf8");
     const engine = /id="engine"[^>]*>(.*?)<\/script>/s.exec(page)?.[1];
     const source = { kind: "playground", seed: "1", nodes: 3 };
-    const data = JSON.stringify({ id: 1, source, actions: [], openUntilMs: 1000 });
+    const data = JSON.stringify({
+      method: "run",
+      order: { source, actions: [], openUntilMs: 1000 },
+    });
     const results: unknown[] = [];
     const postMessage = (result: unknown) => results.push(result);
     const globals = {
@@ -103,7 +106,7 @@ describe("the packed package", () => {
       postMessage,
     };
     runInNewContext(`${engine};onmessage({ data: ${data} })`, globals, { displayErrors: false });
-    expect(results).toMatchObject([{ timeline: expect.anything() }]);
+    expect(results.at(-1)).toMatchObject({ result: { ending: null, names: ["n0", "n1", "n2"] } });
   });
 
   const pagesOfPackage = () =>
