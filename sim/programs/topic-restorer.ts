@@ -17,6 +17,7 @@ const RECORDS = 6;
 const SETTINGS = { cleanup: "delete", retentionMs: null, retentionBytes: null } as const;
 const PAUSE_MS = 60;
 const HANG_MS_MAX = 400;
+const UNKNOWN_RUN = "some run";
 
 export async function restoreTopics(
   environment: Environment,
@@ -27,6 +28,30 @@ export async function restoreTopics(
   await repeat(environment, planned, () =>
     new Restore(environment, `${WORKERS_PREFIX}restored-${id}-${count++}`).run(),
   );
+}
+
+/**
+ * Returns the run whose records these are, or null unless they are all of one run. Only those may be
+ * missing that an operator has trimmed to make room; "" if that has left none.
+ */
+export function findWholeRun(
+  records: readonly {
+    readonly partition: number;
+    readonly offset: number;
+    readonly text: string;
+  }[],
+  trims: readonly { readonly partition: number; readonly endOffset: number }[],
+): string | null {
+  const [run = ""] = records[0]?.text.split(" ") ?? [];
+  let found = 0;
+  for (let nth = 0; nth < RECORDS; nth++) {
+    const [partition, offset] = [nth % PARTITIONS, Math.floor(nth / PARTITIONS)];
+    const record = records.find((each) => each.partition === partition && each.offset === offset);
+    if (record?.text === `${run} ${nth}`) found++;
+    else if (!trims.some((trim) => trim.partition === partition && offset < trim.endOffset))
+      return null;
+  }
+  return found === records.length ? run : null;
 }
 
 /** All runs that restore one topic. */
@@ -125,18 +150,25 @@ class Restore {
         this.#report(`${winner} has finished`, `a later read fails: ${records.message}`);
       return false;
     }
-    const values = records
-      .sort((a, b) => a.offset - b.offset || a.partition - b.partition)
-      .map((record) => record.text());
-    const [run = ""] = values[0]?.split(" ") ?? [];
-    if (values.length === RECORDS && values.every((value, nth) => value === `${run} ${nth}`))
-      this.#hasWon(run, `a read gets the records of ${run}`);
-    else this.#report(`a read gets [${values.join(", ")}]`, `each run has ${RECORDS} records`);
+    const trims = this.#environment.context.history.roomTrims;
+    const run = findWholeRun(
+      records.map((record) => ({
+        partition: record.partition,
+        offset: record.offset,
+        text: record.text(),
+      })),
+      trims.filter(({ name }) => name === this.#topic),
+    );
+    const values = records.map((record) => record.text()).join(", ");
+    if (run === null) this.#report(`a read gets [${values}]`, `each run has ${RECORDS} records`);
+    else if (run !== "") this.#hasWon(run, `a read gets the records of ${run}`);
+    // The topic is finished, and only a trim hides by which run.
+    else this.#winner ??= UNKNOWN_RUN;
     return true;
   }
 
   #hasWon(run: string, proof: string): void {
-    this.#winner ??= run;
+    if (this.#winner === null || this.#winner === UNKNOWN_RUN) this.#winner = run;
     if (this.#winner !== run) this.#report(`${this.#winner} has finished`, proof);
   }
 
