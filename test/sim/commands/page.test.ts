@@ -185,7 +185,7 @@ test("a playground runs only as far as asked, goes on from there, and reports pr
   expect(reports[0]).toMatch(/: 4\.\d of 9\.0 s$/);
 });
 
-test("a healed partition is told: dropped entries, the new leader, the catching up, the retries", () => {
+test("the story of a healed partition has dropped entries, the new leader, catch-up and retries", () => {
   const timeline = timelineOf("2193isolate0_2413append_6597heal");
   const after = tell(timeline).split("You heal everything.")[1];
   expect(after).toMatch(/^n0 follows n[12], /m);
@@ -207,7 +207,7 @@ test("a node that has failed for good is marked, and is not said to have the lea
   expect(timeline.linkCuts.filter(({ until }) => until === null)[0]?.pairs).toHaveLength(4);
 });
 
-test("a removal is told, and the removed node is not said to have the leader's log", () => {
+test("the story has a removal, and does not say that the removed node has the leader's log", () => {
   const timeline = timelineOf("2000remove1_4000end");
   expect(tell(timeline)).toMatch(
     /is asked to remove n1\.\n(.*\n)*n1 is removed\. .* voters n0 and n2\./,
@@ -229,14 +229,14 @@ test.for([
     "full-leader-hands-over",
     /^n\d suffers a full disk.*\n(.*\n)*n\d no longer suffers a full disk/m,
   ],
-] as const)("the fault of the scenario %s is told", ([name, sentence]) => {
+] as const)("the story has the fault of the scenario %s", ([name, sentence]) => {
   const [file = ""] = globSync(`scenarios/*/${name}.json`);
   expect(tell(timelineOf([], { kind: "plan", text: readFileSync(file, "utf8") }))).toMatch(
     sentence,
   );
 });
 
-test("a slow disk is told and marked until it is healed", () => {
+test("the page describes a slow disk, and marks it until it is healed", () => {
   const timeline = timelineOf("2000slow1_3000heal");
   expect(tell(timeline)).toMatch(/^n1 suffers a slow disk.*\n(.*\n)*n1 no longer suffers a slow/m);
   const marks = [1.9e6, 2.5e6, 3.1e6].map((at) => listTroubles(timeline.troubles, 1, at));

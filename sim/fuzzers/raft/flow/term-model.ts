@@ -287,6 +287,6 @@ export class TermModel {
     const isDue = transfer !== null && isReady && transfer.toldIn < round;
     if (isDue) transfer.toldIn = round;
     const isTold = messages.some(({ kind }) => kind === "timeout-now");
-    demand(isTold === isDue, "a successor that is ready is told once in each round");
+    demand(isTold === isDue, "the leader asks a ready successor to stand once a round");
   }
 }

@@ -8,7 +8,7 @@ import type { Plan, PlannedFault, Target } from "../../../plan/plan.ts";
 import type { Explanation, Trouble } from "../timeline.ts";
 import type { Teller } from "./teller.ts";
 
-/** These are told by their effects. */
+/** The story describes the effects of these faults, so it need not name them. */
 const HAS_OWN_EVENTS =
   /^(partition|one-way|pairs-cut|pause|stop|disk-hang|lose-file|forge|restore)$/;
 

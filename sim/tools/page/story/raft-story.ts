@@ -31,7 +31,7 @@ export class RaftStory {
   readonly #committed = new Map<number, RaftStatus>();
   /** By the receiver's place, the sender and the term. */
   readonly #requests = new Map<string, VoteRequest>();
-  /** Who has granted a vote, by the receiver's place and the term. */
+  /** The nodes that have granted their vote, for each candidate and term. */
   readonly #votes = new Map<string, Set<string>>();
   /** By cluster and name. */
   readonly #removals = new Map<string, Trouble>();
