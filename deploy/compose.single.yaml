@@ -7,7 +7,6 @@ services:
     ports: ["127.0.0.1:9092:9092"]
     environment:
       CAIRN_BOOTSTRAP: "true"
-      CAIRN_BOOTSTRAP_WAIT_MS: "0"
       CAIRN_ALLOW_EVERYONE: "true"
       CAIRN_TOPICS: orders:3,prices:1:cleanup=compact
       CAIRN_KAFKA_AUTO_CREATE_TOPICS: "true"

@@ -23,7 +23,6 @@ const env = {
   CAIRN_DATA_DIR: path.join(folder, "data"),
   CAIRN_NODE_NAME: "n1",
   CAIRN_BOOTSTRAP: "true",
-  CAIRN_BOOTSTRAP_WAIT_MS: "0",
   CAIRN_ALLOW_EVERYONE: "true",
   CAIRN_RPC_PORT: `${rpc}`,
   CAIRN_KAFKA_ADDR: `127.0.0.1:${kafka}`,

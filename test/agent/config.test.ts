@@ -43,6 +43,22 @@ test("a rack has a name that fits a hello, and is not the one for all followers"
   expect(refusal({ rack: "ü".repeat(128) })[0]).toContain("1 to 255 bytes");
 });
 
+test("a node that would bootstrap alone at each boot needs a prepared directory", () => {
+  const isRequired = (text: string) =>
+    load({ "config-file": file("prepared.yaml", text) }).requirePrepared;
+  expect(isRequired("bootstrap: true\ncerts-dir: c")).toBe(true);
+  expect(isRequired("peers: n1=a:1\ncerts-dir: c")).toBe(true);
+  expect(isRequired("bootstrap: true\ncerts-dir: c\nrequire-prepared: false")).toBe(false);
+  expect(isRequired("peers: n1=a:1,n2=b:1\ncerts-dir: c")).toBe(false);
+  expect(isRequired("bootstrap: true")).toBe(false);
+  expect(load({ bootstrap: true, "certs-dir": "c" }).requirePrepared).toBe(false);
+});
+
+test("only a node that can have peers waits for an older cluster", () => {
+  expect(load({ bootstrap: true }).bootstrapWaitMs).toBe(0);
+  expect(load({ bootstrap: true, "certs-dir": "c" }).bootstrapWaitMs).toBe(800);
+});
+
 test("backups stay for a day at least", () => {
   const to = { "backup-to": "s3://vault/cairn" };
   expect(refusal({ ...to, "backup-keep": "6m" })[0]).toContain("at least 1d");

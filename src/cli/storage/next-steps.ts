@@ -32,7 +32,7 @@ export function describeNextSteps(node: NewNode): string[] {
     "- Start this node first: with its usual unit or command, if that has this name and directory, or else with",
     `  ${programName()} agent --node-name ${name} --data-dir ${quoted(directory)} \\`,
     `    ${settings}${storeFlags}`,
-    "- Start each other member with an empty directory (after `cairn prepare`, if it is a node of `cairn init`),",
+    "- Start each other member with an empty directory (after `cairn prepare`, if it asks for that),",
     "  and add it with `cairn admin add NAME ADDRESS`.",
     ...(node.isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
     "- Restart the applications, and run `cairn doctor`.",
