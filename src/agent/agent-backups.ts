@@ -8,7 +8,7 @@ import type { BackupMessage, BackupRequests } from "../api/service/requests/back
 import { BackupBucket } from "../backup/bucket/bucket.ts";
 import { BackupKeys } from "../backup/bucket/keys.ts";
 import { isLogEmpty, loadBackup } from "../backup/bucket/load.ts";
-import { openBackupPath, randomSuffix } from "../backup/bucket/open.ts";
+import { type BucketUse, openBackupPath, randomSuffix } from "../backup/bucket/open.ts";
 import { BackupPath } from "../backup/bucket/path.ts";
 import {
   type Promotion,
@@ -88,9 +88,9 @@ export class AgentBackups {
     return (await this.#open()).first.keys?.ids ?? [];
   }
 
-  /** The path with the present keys. All calls share its connections, and the first `failed`. */
-  async openForChecks(failed: () => void): Promise<BackupPath> {
-    this.#checked ??= await this.#open(failed);
+  /** The path with the present keys. All calls share its connections, and the first callbacks. */
+  async openForChecks(failed: () => void, expires: BucketUse["expires"]): Promise<BackupPath> {
+    this.#checked ??= await this.#open(failed, expires);
     return new BackupPath(this.#checked.first.store, this.#presentKeys());
   }
 
@@ -201,6 +201,7 @@ export class AgentBackups {
     failed = ({ message: why }: Error): void => {
       this.#telemetry.notice({ level: "warn", what: "backup-delayed", facts: { why } });
     },
+    expires?: BucketUse["expires"],
   ): Promise<BackupPath> {
     const { to: address, endpoint, credentialsDir, keyFile } = this.#place;
     const key = keyFile === null ? null : { path: keyFile, named: "backup-key-file" };
@@ -212,7 +213,7 @@ export class AgentBackups {
       keyFile: key,
       uploads: this.#config,
     };
-    return openBackupPath(place, { signal: this.#stopped.signal, failed });
+    return openBackupPath(place, { signal: this.#stopped.signal, failed, expires });
   }
 }
 

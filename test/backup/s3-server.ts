@@ -7,6 +7,7 @@ import { onTestFinished, vi } from "vitest";
 import { MemoryStore } from "./memory-store.ts";
 
 export const BUCKET = "s3://vault";
+const EXPIRY = 'expiry-date="Fri, 01 Jan 2100 00:00:00 GMT", rule-id="tidy%20up"';
 
 export interface S3Server {
   readonly endpoint: string;
@@ -17,6 +18,8 @@ export interface S3Server {
   region?: string;
   /** It never sends "100 Continue". */
   isExpectIgnored?: boolean;
+  /** A lifecycle rule that each answer names. With `xml`, the bucket has versions, and shows the rule. */
+  rule?: { readonly xml?: string } | undefined;
   /** Answers in place of the store. */
   fault: ((response: ServerResponse) => void) | null;
 }
@@ -68,6 +71,13 @@ export async function answer(s3: S3Server, request: IncomingMessage, response: S
   if (request.headers.authorization?.includes(`Credential=${accessKey}/`) !== true) {
     return refuse(response, 403, "InvalidAccessKeyId");
   }
+  if (query.has("lifecycle")) {
+    if (!s3.rule?.xml) return refuse(response, 403, "AccessDenied");
+    const rule = `<Rule><ID>tidy up</ID><Status>Enabled</Status>${s3.rule.xml}</Rule>`;
+    return response.end(`<LifecycleConfiguration>${rule}</LifecycleConfiguration>`);
+  }
+  if (s3.rule !== undefined) response.setHeader("x-amz-expiration", EXPIRY);
+  if (s3.rule?.xml !== undefined) response.setHeader("x-amz-version-id", "1");
   if (query.has("list-type")) return response.end(await listing(store, query));
   if (request.method === "PUT") {
     // As a bucket with Object Lock does.

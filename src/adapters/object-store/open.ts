@@ -10,7 +10,13 @@ import { FolderStore } from "./folder-store.ts";
 import { ObjectKey } from "./object-cipher.ts";
 import { isBucketAddress } from "./object-store.ts";
 import { OffloadStore } from "./offload-store.ts";
-import { type S3Credentials, S3Store, s3PlaceOf, type UploadOptions } from "./s3-store.ts";
+import {
+  type S3Credentials,
+  type S3Options,
+  S3Store,
+  s3PlaceOf,
+  type UploadOptions,
+} from "./s3-store.ts";
 
 const KEY_BYTES = 32;
 const EXPECTED_KEYS = "expected keys of 32 bytes, one per line, as 64 hex digits or in base64";
@@ -39,6 +45,7 @@ export interface StorePlace {
 export async function openS3(
   { address, named, endpoint, credentialsDir = null, uploads = {} }: StorePlace,
   signal: AbortSignal,
+  expires?: S3Options["expires"],
 ): Promise<S3Store> {
   const environment = process.env;
   // An empty variable counts as not set, as Cairn's own do. The SDK reads the environment, too.
@@ -60,7 +67,13 @@ export async function openS3(
   const files = credentialsDir === null ? {} : { credentials: () => credentialsIn(credentialsDir) };
   // Reports wrong files now instead of at the first request.
   files.credentials?.();
-  return S3Store.open(place, { environment, signal, uploads: uploadOptionsOf(uploads), ...files });
+  return S3Store.open(place, {
+    environment,
+    signal,
+    expires,
+    uploads: uploadOptionsOf(uploads),
+    ...files,
+  });
 }
 
 function uploadOptionsOf({ s3Encryption, s3StorageClass }: UploadSettings): UploadOptions {

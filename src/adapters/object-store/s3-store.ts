@@ -5,7 +5,12 @@
 // objects, and no checksums in trailers, which many refuse.
 
 import https from "node:https";
-import type { PutObjectCommandInput, S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
+import type {
+  PutObjectCommandInput,
+  PutObjectOutput,
+  S3Client,
+  S3ClientConfig,
+} from "@aws-sdk/client-s3";
 import { concat } from "../../core/base/encoding/bytes.ts";
 import { http } from "../node-http.ts";
 import { lookup } from "../sockets/name-lookups.ts";
@@ -51,6 +56,8 @@ export interface S3Options {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Aborts requests. */
   readonly signal: AbortSignal;
+  /** Called when an object was read that the bucket will delete, with the rule and the date. */
+  readonly expires?: ((expiry: string) => void) | undefined;
 }
 
 /** The first limit for requests whose caller brings no watch. */
@@ -84,11 +91,14 @@ export class S3Store implements ObjectStore, RangeStore {
   readonly #bucket: string;
   readonly #prefix: string;
   readonly #signal: AbortSignal;
+  readonly #expires: S3Options["expires"];
   /**
    * Whether the server supports creating an object only if it does not exist; false after it
    * refused.
    */
   #isConditional = true;
+  /** The last object that `write` has refused. It shows whether the rule still applies, so that retries upload nothing. */
+  #expiringKey: string | null = null;
 
   private constructor(sdk: Sdk, { bucket, path, endpoint }: S3Place, options: S3Options) {
     this.name = `s3://${bucket}${path === "" ? "" : `/${path}`}`;
@@ -96,6 +106,7 @@ export class S3Store implements ObjectStore, RangeStore {
     this.#bucket = bucket;
     this.#prefix = path === "" ? "" : `${path}/`;
     this.#signal = options.signal;
+    this.#expires = options.expires;
     this.#uploads = options.uploads ?? {};
     this.#config = configOf(endpoint, options);
     this.#client = new sdk.S3Client(this.#config);
@@ -139,6 +150,8 @@ export class S3Store implements ObjectStore, RangeStore {
         await this.#request(watch, async (own) => {
           const answer = await this.#client.send(command, { abortSignal: own.signal });
           await receive(answer, [start, end], download, own);
+          const expiry = this.#expires && (await this.#findExpiry(answer, own));
+          if (expiry) this.#expires?.(expiry);
         });
     } catch (error) {
       if (nameOf(error) === "NoSuchKey") return null;
@@ -149,10 +162,49 @@ export class S3Store implements ObjectStore, RangeStore {
     return concat(download.parts);
   }
 
+  /** Fails if the bucket will delete the object, because it may become the only copy of its records. */
   async write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
-    await this.#upload(key, parts, {}, watch).catch((error: unknown) => {
+    if (this.#expiringKey !== null) {
+      const command = new this.#sdk.HeadObjectCommand(this.#at(this.#expiringKey));
+      const sent = this.#client.send(command, { abortSignal: watch.signal });
+      await this.#refuseExpiry(await sent.catch(() => ({})), watch);
+      this.#expiringKey = null;
+    }
+    const answer = await this.#upload(key, parts, {}, watch).catch((error: unknown) => {
       throw this.#described(`writing ${key}`, error);
     });
+    await this.#refuseExpiry(answer, watch).catch((error: unknown) => {
+      this.#expiringKey = key;
+      throw error;
+    });
+  }
+
+  async #refuseExpiry(answer: PutObjectOutput, watch: Watch): Promise<void> {
+    const expiry = await this.#findExpiry(answer, watch);
+    if (expiry === null) return;
+    const what = `a lifecycle rule would delete offloaded records (${expiry})`;
+    throw new StoreError(`${this.name}: ${what}: let it expire only old versions`, false);
+  }
+
+  /**
+   * Returns the rule and the date by which the bucket will delete an object, or null. Its answers say
+   * that without a further right. A server other than Amazon's may mean a rule for old versions, which
+   * is harmless, so for an object with versions only a rule that can be read counts.
+   */
+  async #findExpiry(
+    { Expiration: expiry, VersionId: version = "null" }: PutObjectOutput,
+    { signal: abortSignal }: Watch,
+  ): Promise<string | null> {
+    if (!expiry?.includes("expiry-date")) return null;
+    if (version === "null" || this.#config.endpoint === undefined) return expiry;
+    const command = new this.#sdk.GetBucketLifecycleConfigurationCommand({ Bucket: this.#bucket });
+    const lifecycle = await this.#client.send(command, { abortSignal }).catch(() => null);
+    const isOfCurrent = lifecycle?.Rules?.some(
+      ({ ID: id = "", Expiration: current }) =>
+        (current?.Days || current?.Date) &&
+        [id, encodeURIComponent(id)].some((each) => expiry.includes(`rule-id="${each}"`)),
+    );
+    return isOfCurrent ? expiry : null;
   }
 
   async put(key: string, bytes: Uint8Array, isNew = false): Promise<boolean> {
@@ -181,7 +233,7 @@ export class S3Store implements ObjectStore, RangeStore {
     parts: readonly Uint8Array[],
     headers: Readonly<Record<string, string>>,
     watch?: Watch,
-  ): Promise<void> {
+  ): Promise<PutObjectOutput> {
     const input = {
       ...this.#at(key),
       ...this.#uploads,
@@ -190,7 +242,7 @@ export class S3Store implements ObjectStore, RangeStore {
       ContentMD5: (await hashOf("md5", parts)).toString("base64"),
     };
     try {
-      await this.#request(watch, (own) => {
+      return await this.#request(watch, (own) => {
         const command = new this.#sdk.PutObjectCommand({ ...input, Body: uploadBody(parts, own) });
         command.middlewareStack.add(
           (next) => (args) => {

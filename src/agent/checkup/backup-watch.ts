@@ -38,6 +38,8 @@ export class BackupWatch {
   #spentUntilMs = 0;
   #reusedUntilMs = 0;
   #failures = 0;
+  /** The lifecycle rule that this check has met, if any. */
+  #expiring: Warning[] = [];
 
   constructor(backups: WatchedBackups, host: NodeHost, offloaded: DirectStore | null) {
     this.#backups = backups;
@@ -80,11 +82,15 @@ export class BackupWatch {
     const startMs = performance.now();
     this.#dueMs = startMs + EVERY_MS;
     this.#failures = 0;
+    this.#expiring = [];
+    const failed = (): void => {
+      if (++this.#failures >= FAILURES_MAX) this.problems = [UNREADABLE];
+    };
     try {
-      const path = await this.#backups.openForChecks(() => {
-        if (++this.#failures >= FAILURES_MAX) this.problems = [UNREADABLE];
+      const path = await this.#backups.openForChecks(failed, (detail) => {
+        this.#expiring = [{ what: "backups-expire", detail }];
       });
-      this.problems = await this.#examine(path, founding);
+      this.problems = [...(await this.#examine(path, founding)), ...this.#expiring];
     } catch (error) {
       const { PathTaken } = await import("../../backup/bucket/path.ts");
       this.problems = [error instanceof PathTaken ? { what: "backup-path-taken" } : UNREADABLE];

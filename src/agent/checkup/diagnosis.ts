@@ -56,7 +56,11 @@ export interface ClusterView
 }
 
 /** Each member finds these for itself, but they are no fault of that member. */
-const OF_THE_STORES: readonly ProblemCode[] = ["backup-damaged", "offloaded-objects-missing"];
+const OF_THE_STORES: readonly ProblemCode[] = [
+  "backup-damaged",
+  "backups-expire",
+  "offloaded-objects-missing",
+];
 const NAMES_MAX = 100;
 /** One setting usually fixes all topics without a retention, so a few examples are enough. */
 const EXAMPLES_MAX = 5;

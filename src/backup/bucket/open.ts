@@ -14,15 +14,17 @@ export interface BucketUse {
   readonly signal: AbortSignal;
   /** An operation failed and is tried again. */
   readonly failed: (error: StoreError) => void;
+  /** An object was read that a lifecycle rule will delete. */
+  readonly expires?: ((expiry: string) => void) | undefined;
 }
 
 /** Sends nothing yet. Throws a Failure about wrong settings. */
 export async function openBackupPath(
   place: StorePlace,
-  { signal, failed }: BucketUse,
+  { signal, failed, expires }: BucketUse,
 ): Promise<BackupPath> {
   const { address, named, keyFile } = place;
-  const store = await openS3(place, signal);
+  const store = await openS3(place, signal, expires);
   const { base, key } = splitBackupAddress(address);
   if (key !== null) {
     throw new Failure(`${named}: this names one backup; use its path, ${base}`, "bad-input");

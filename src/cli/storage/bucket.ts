@@ -15,6 +15,7 @@ import { filesAndBytes } from "../../backup/offline/log-files.ts";
 import { stopperOf } from "../../client/abort-signals.ts";
 import type { BackupHead, CairnClient } from "../../client/client.ts";
 import { CairnError } from "../../client/client.ts";
+import { explainProblem } from "../../core/base/problems.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Output, printNote } from "../../terminal/terminal.ts";
 import { backupOf, withConfigFile } from "./config-flags.ts";
@@ -42,6 +43,11 @@ export async function withBucket<Result>(
     printedMs = performance.now();
     printNote(`${error.message}: trying again`);
   };
+  let isExpiryPrinted = false;
+  const expires = (expiry: string) => {
+    if (!isExpiryPrinted) printNote(`warning: ${explainProblem("backups-expire", expiry)}`);
+    isExpiryPrinted = true;
+  };
   const key = keyFile === undefined ? null : { path: keyFile, named: "--key-file" };
   const place = {
     address,
@@ -52,7 +58,7 @@ export async function withBucket<Result>(
     uploads,
   };
   try {
-    return await use(await openBackupPath(place, { signal, failed }), signal);
+    return await use(await openBackupPath(place, { signal, failed, expires }), signal);
   } catch (error) {
     if (signal.aborted) throw new CommandError("interrupted", EXIT.interrupted);
     throw error instanceof StoreError ? new CommandError(error.message) : error;

@@ -160,7 +160,11 @@ export const AGENT_PROBLEMS = {
   ),
   "backup-damaged": fault(
     "the newest backup cannot be restored",
-    "take a backup now with `cairn backup`, which uploads what is missing, and check the bucket's lifecycle rules",
+    "take a backup now with `cairn backup`, which uploads what is missing, and find out what deletes objects",
+  ),
+  "backups-expire": fault(
+    "a lifecycle rule of the bucket will delete objects that newer backups still need",
+    "let that rule expire only old versions, and delete old backups with backup-keep",
   ),
   "offloaded-objects-missing": fault(
     "the store lacks objects of offloaded records, which readers and the newest backup need",

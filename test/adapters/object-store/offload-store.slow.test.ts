@@ -65,6 +65,32 @@ for (const [how, keys] of [
   });
 }
 
+test.each([
+  ["in a bucket without versions", {}, "failed"],
+  ["for current versions", { xml: "<Expiration><Days>30</Days></Expiration>" }, "failed"],
+  [
+    "for old versions",
+    {
+      xml: "<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration>",
+    },
+    "stored",
+  ],
+  ["that may be for old versions, and cannot be read", { xml: "" }, "stored"],
+])("an upload meets a lifecycle rule %s", async (_, rule, kind) => {
+  const s3 = await serveS3();
+  const { store } = await open(`${BUCKET}/path`, null);
+  const earlier = await put(store);
+  s3.rule = rule;
+  const result = await store.perform({ kind: "put", prefix: "a/2-", parts: [CONTENT] });
+  expect(result.kind).toBe(kind);
+  if (result.kind === "failed") expect(result.what).toMatch(/lifecycle rule would delete .*tidy/);
+  const retried = await store.perform({ kind: "put", prefix: "a/3-", parts: [CONTENT] });
+  expect([retried.kind, s3.store.puts.length]).toEqual([kind, kind === "failed" ? 2 : 3]);
+  expect(await earlier.get()).toMatchObject({ kind: "read" });
+  s3.rule = undefined;
+  await put(store);
+});
+
 test("a chunk is valid only unchanged, at its place, in its object", async () => {
   const folder = scratch("objects");
   const { store } = await open(folder, OLD_KEY);

@@ -12,6 +12,9 @@ import {
   CreateBucketCommand,
   DeleteObjectCommand,
   HeadObjectCommand,
+  type LifecycleRule,
+  PutBucketLifecycleConfigurationCommand,
+  PutBucketVersioningCommand,
   PutObjectLockConfigurationCommand,
   S3Client,
 } from "@aws-sdk/client-s3";
@@ -231,6 +234,35 @@ describe.skipIf(isExcused)("a server of object storage", () => {
     await bucket.store.remove(key);
     expect(await bucket.backups()).toHaveLength(1);
     await expectWhole(bucket, log);
+  });
+
+  test("takes no offloaded object that a lifecycle rule would delete", async () => {
+    const Bucket = "expiring";
+    await admin.send(new CreateBucketCommand({ Bucket }));
+    const place = { bucket: Bucket, path: "records", endpoint: `http://127.0.0.1:${serverPort}` };
+    const { signal } = stopped;
+    const seen: string[] = [];
+    const expires = (expiry: string) => void seen.push(expiry);
+    const store = await S3Store.open(place, { environment: ENVIRONMENT, signal, expires });
+    const writeUnder = async (Prefix: string, action: Partial<LifecycleRule>) => {
+      const Rules = [{ ID: "tidy up", Status: "Enabled" as const, Filter: { Prefix }, ...action }];
+      const rules = { Bucket, LifecycleConfiguration: { Rules } };
+      await admin.send(new PutBucketLifecycleConfigurationCommand(rules));
+      await store.write("a", [Buffer.from("a")], { signal, moved: () => undefined });
+    };
+    const current = { Expiration: { Days: 30 } };
+    await expect(writeUnder("", current)).rejects.toThrow("a lifecycle rule would delete");
+    await expect(writeUnder("", current)).rejects.toThrow("a lifecycle rule would delete");
+    await writeUnder("other/", current);
+    const VersioningConfiguration = { Status: "Enabled" as const };
+    await admin.send(new PutBucketVersioningCommand({ Bucket, VersioningConfiguration }));
+    await writeUnder("", { NoncurrentVersionExpiration: { NoncurrentDays: 7 } });
+    await writeUnder("", { Expiration: { ExpiredObjectDeleteMarker: true } });
+    await store.get("a");
+    expect(seen).toEqual([]);
+    await expect(writeUnder("records/", current)).rejects.toThrow("a lifecycle rule would delete");
+    await store.get("a");
+    expect(seen).toEqual([expect.stringContaining("tidy")]);
   });
 
   test("is described when it refuses for good", async () => {

@@ -102,7 +102,8 @@ test("a cluster with many topics comes back from its scheduled backups", async (
 }, 300_000);
 
 test("the doctor finds no fault only while the newest backup can be restored", async () => {
-  const { store } = await serveS3();
+  const s3 = await serveS3();
+  const { store } = s3;
   const [port] = await findFreePorts(1);
   const at = `--plaintext --addr 127.0.0.1:${port}`;
   write("own.key", OLD_KEY);
@@ -128,6 +129,13 @@ test("the doctor finds no fault only while the newest backup can be restored", a
   write("own.key", NEW_KEY);
   await doctorSays(/^fault: .*\[backup-key-missing]/);
   write("own.key", `${NEW_KEY}\n${OLD_KEY}`);
+  await doctorSays(/no faults/);
+
+  s3.rule = {};
+  await doctorSays(/^fault: a lifecycle rule .*tidy.*\[backups-expire]/);
+  const warned = await cairn(`backup --to ${BUCKET} --key-file own.key ${at}`.split(" "), { cwd });
+  expect([warned.code, warned.stderr]).toEqual([0, expect.stringContaining("a lifecycle rule")]);
+  s3.rule = undefined;
   await doctorSays(/no faults/);
 
   await store.remove(newest("files/"));
