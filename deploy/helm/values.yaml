@@ -78,7 +78,7 @@ kafka:
 
 # Scheduled backups: docs/operate/backups.md.
 backups:
-  # s3://bucket/path; none if empty.
+  # s3://bucket/path, or none. `helm install` needs one of them.
   to: ""
   every: 24h
   # Older backups are deleted, such as 30d. For ever if empty.

@@ -25,8 +25,9 @@
 {{- if .Values.kafka.autoCreateTopics }}{{ $_ := set $settings "kafka-auto-create-topics" true }}{{ end }}
 {{- if .Values.kafka.usersSecret }}{{ $_ := set $settings "kafka-users-file" "/kafka-users/users.txt" }}{{ end }}
 {{- end }}
+{{- $hasBackups := hasPrefix "s3://" (.Values.backups.to | default "") }}
 {{- with .Values.backups }}
-{{- if .to }}
+{{- if $hasBackups }}
 {{- $_ := set $settings "backup-to" .to }}
 {{- range $setting, $value := dict "backup-every" .every "backup-keep" .keep }}
 {{- if $value }}{{ $_ := set $settings $setting $value }}{{ end }}
@@ -44,7 +45,7 @@
 {{- end }}
 {{- end }}
 {{- $credentials := include "cairn.credentialsSecret" . }}
-{{- if and $credentials .Values.backups.reloadCredentials (or .Values.backups.to (.Values.offload).to) }}
+{{- if and $credentials .Values.backups.reloadCredentials (or $hasBackups (.Values.offload).to) }}
 {{- /* Beside a role, the Secret may have only the region. */}}
 {{- $secret := lookup "v1" "Secret" .Release.Namespace $credentials }}
 {{- if or (not $secret) (dig "data" "AWS_ACCESS_KEY_ID" "" $secret) }}

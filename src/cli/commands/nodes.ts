@@ -57,7 +57,10 @@ export function addInit(root: Command): void {
       "Write certificates, keys, cairn.yaml and a profile into this folder, and a bundle for each " +
         "machine. A node is NAME=HOST. Repeat it to add or move nodes, or to pack changes: no secret is replaced.",
     )
-    .option("--backup-to <ADDRESS>", "s3://bucket/path, for hourly backups that stay 30 days")
+    .option(
+      "--backup-to <ADDRESS>",
+      "s3://bucket/path, for hourly backups that stay 30 days; or none",
+    )
     .option("--s3-endpoint <URL>", "its server [Amazon's]")
     .option("--retention <TIME>", "topics delete older records, such as 7d [never]")
     .option("--metrics-addr <HOST:PORT>", "for Prometheus, without a login [127.0.0.1:9464]")

@@ -20,6 +20,8 @@ export const CERTS_DIR = "certs";
 export const INSTALLED = "/etc/cairn";
 /** The data directories of the unit and of the image. */
 export const DATA_DIRS = { systemd: "/var/lib/cairn", compose: "/data/cairn" } as const;
+/** The value of --backup-to that declines backups. */
+export const NO_BACKUPS = "none";
 const PORT = 8400;
 
 const TEMPLATE = `# The settings of all nodes: see \`cairn docs settings\`. After a change, run \`cairn init\` for new bundles.
@@ -132,13 +134,13 @@ export class Configuration {
     }
     if (metricsAddr !== undefined) this.set("metrics-addr", metricsAddr);
     if (s3Endpoint !== undefined) this.set("s3-endpoint", s3Endpoint);
-    if (backupTo === undefined) return;
+    const isFirst = this.get("backup-to") === undefined;
+    if (backupTo === undefined || (backupTo === NO_BACKUPS && isFirst)) return;
     if (!backupTo.startsWith("s3://"))
       throw new CommandError(
         `--backup-to: expected s3://bucket/path, got "${backupTo}"`,
         EXIT.usage,
       );
-    const isFirst = this.get("backup-to") === undefined;
     this.set("backup-to", backupTo);
     if (isFirst) this.set("backup-every", "1h");
     if (isFirst) this.set("backup-keep", "30d");

@@ -7,6 +7,7 @@ import { existsSync } from "node:fs";
 import { hostname } from "node:os";
 import path from "node:path";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
+import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { isLoopback } from "../../agent/config/member-names.ts";
 import {
   AUTHORITY_BASE,
@@ -37,6 +38,7 @@ import {
   type ConfigFlags,
   Configuration,
   DATA_DIRS,
+  NO_BACKUPS,
   type Node,
 } from "./configuration.ts";
 
@@ -57,9 +59,11 @@ export async function runInit(typed: readonly string[], flags: InitFlags): Promi
   const added = config.addNodes(typed);
   config.apply(flags);
   config.check();
+  checkStores(config, flags);
   await keepOutOfGit(".", listSecrets(config, flags));
   const written = await writeCertificates(config, flags.renew === true);
-  if (flags.backupTo !== undefined) written.push(...(await writeBackupSecrets(config)));
+  if (flags.backupTo !== undefined && flags.backupTo !== NO_BACKUPS)
+    written.push(...(await writeBackupSecrets(config)));
   if (flags.compose === true && !existsSync(COMPOSE_FILE)) {
     await replaceFiles({ file: COMPOSE_FILE, content: composeText(process.env), mode: 0o644 });
     written.push(COMPOSE_FILE);
@@ -70,10 +74,6 @@ export async function runInit(typed: readonly string[], flags: InitFlags): Promi
   const isCompose = existsSync(COMPOSE_FILE);
   const bundles: string[] = [];
   for (const { name } of config.nodes) bundles.push(await writeBundle(name, config, isCompose));
-  if (config.get("backup-to") === undefined)
-    printNote(
-      "warning: the cluster makes no backups; to change that, repeat this with --backup-to",
-    );
   await printResult(flags, { written, bundles }, [
     `wrote ${[...written, ...bundles].join(", ")}`,
     ...describeMoves(profile, config.nodes),
@@ -103,6 +103,23 @@ function checkFolder(config: Configuration, typed: readonly string[], flags: Ini
     throw refusal(
       `${CONFIG_FILE} needs ${missing}, which is missing`,
       "put it back from your safe copy of this folder",
+    );
+}
+
+/** Refuses a cluster without backups, or with plain records in a bucket, unless that was chosen. */
+function checkStores(config: Configuration, { backupTo }: InitFlags): void {
+  if (config.isNew && backupTo === undefined)
+    throw new CommandError(
+      `--backup-to: missing; name s3://bucket/path, or ${NO_BACKUPS} if the disks may hold the only copies`,
+      EXIT.usage,
+    );
+  if (isBucketAddress(`${config.get("offload-to")}`) && !config.get("offload-key-file"))
+    throw new CommandError(
+      [
+        "offload-key-file: missing, so offloaded records would not be encrypted",
+        `run \`openssl rand -hex 32 >> offload.key\`, and name that file in ${CONFIG_FILE}; a file with the line none encrypts nothing`,
+      ],
+      EXIT.usage,
     );
 }
 

@@ -70,6 +70,16 @@ describe.skipIf(programs === null)("on an API server", () => {
       expect(get("secret log-gossip").data).toHaveProperty("keyring");
     });
 
+    test("installs only with a choice about backups, and about plain offloaded records", () => {
+      enter(`choice-${version}`);
+      const install = (values: string) => shell(`${helm} install cairn ${chart} --set ${values}`);
+      expect(() => install("replicas=3")).toThrow("backups.to: missing");
+      const stores = "backups.to=s3://a/b,backups.keySecret=k,offload.to=s3://a/c";
+      expect(() => install(stores)).toThrow("offload.keySecret: missing");
+      install("backups.to=none");
+      expect(get("configmap cairn").data["cairn.yaml"]).not.toContain("backup");
+    });
+
     test("upgrades the released chart, and keeps its secrets", ({ skip }) => {
       const released = releasedChart(shell("mktemp -d -p $PWD").trim()) ?? skip();
       enter(`upgrade-${version}`);
@@ -137,7 +147,7 @@ describe.skipIf(programs === null)("on an API server", () => {
 
     test("scales, and grows volumes, by the steps of the manual", () => {
       enter(`grow-${version}`);
-      shell(`${helm} install cairn ${chart} --set persistence.size=1.5Gi
+      shell(`${helm} install cairn ${chart} --set persistence.size=1.5Gi,backups.to=none
         kubectl scale statefulset/cairn --replicas=5
         ${helm} upgrade cairn ${chart} --reuse-values ${version > 3 ? "--force-conflicts" : ""}`);
       const steps = blocksOf("Kubernetes").find((block) => block.includes("orphan")) ?? "";

@@ -26,8 +26,8 @@ test("wrong input writes nothing", async () => {
     "n1=10.0.0.1 n1=10.0.0.2",
     "n1=10.0.0.1 --retention 7",
     "n1=10.0.0.1 n2=10.0.0.1",
-    "n1=10.0.0.1 --backup-to /mnt",
-  ];
+  ].map((line) => `${line} --backup-to none`);
+  lines.push("n1=10.0.0.1 --backup-to /mnt", "n1=10.0.0.1");
   for (const { code, stderr } of await Promise.all(lines.map((line) => init(line, folder))))
     expect(code, stderr).toBe(64);
   expect(readdirSync(folder)).toEqual([]);
@@ -69,11 +69,9 @@ test("a cluster is created, grown and renewed, and keeps its secrets and its edi
   const [secrets, first] = [read(...SECRETS), read("certs/n1.pem")];
   for (const file of [...SECRETS, "n1.tar"]) expect(statSync(at(file)).mode & 0o077, file).toBe(0);
 
-  writeFileSync(
-    at("cairn.yaml"),
-    "# ours\noffload-to: s3://vault/objects\noffload-key-file: backup.key\n",
-    { flag: "a" },
-  );
+  writeFileSync(at("cairn.yaml"), "# ours\noffload-to: s3://vault/objects\n", { flag: "a" });
+  expect((await init("")).stderr).toContain("offload-key-file: missing");
+  writeFileSync(at("cairn.yaml"), "offload-key-file: backup.key\n", { flag: "a" });
   expect((await init("n1=10.0.0.1 n2=10.0.0.2 n3=n3.example.org:8500")).stdout).toContain(
     "admin add n3 n3.example.org:8500",
   );
@@ -124,7 +122,7 @@ test("the certificate and the profile follow a changed address", async () => {
   const edit = (from: string, to: string) =>
     writeFileSync(at("moved/cairn.yaml"), read("moved/cairn.yaml").join().replace(from, to));
   const names = () => new X509Certificate(read("moved/certs/n1.pem").join()).subjectAltName;
-  await init("n1=127.0.0.1:8500", folder);
+  await init("n1=127.0.0.1:8500 --backup-to none", folder);
   expect(names()).toContain(`DNS:${hostname()}`);
 
   edit("127.0.0.1", "10.0.0.2");

@@ -22,7 +22,7 @@ async function setUp(folder: string, ...names: string[]) {
   };
   const ports = await findFreePorts(names.length);
   const printed = await run(
-    `init ${names.map((n, nth) => `${n}=127.0.0.1:${ports[nth]}`).join(" ")}`,
+    `init --backup-to none ${names.map((n, nth) => `${n}=127.0.0.1:${ports[nth]}`).join(" ")}`,
   );
   expect(printed).toContain("cairn prepare /var/lib/cairn");
   const settings = readFileSync(at("cairn.yaml"), "utf8");
