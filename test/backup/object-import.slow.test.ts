@@ -40,8 +40,11 @@ async function offload(...objects: string[]): Promise<void> {
 }
 
 const fileOf = (nth: number) => path.join(world.folder, world.names[nth] ?? "");
-const run = (flags: ImportFlags = {}) =>
-  importObjects(target.client, path.dirname(fileOf(0)), { topic, ...flags });
+
+async function run(flags: ImportFlags = {}) {
+  await target.client.createTopic(topic, { ifMissing: true });
+  return importObjects(target.client, path.dirname(fileOf(0)), { topic, ...flags });
+}
 
 async function importedKeys(): Promise<string> {
   let keys = "";

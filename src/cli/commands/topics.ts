@@ -122,7 +122,7 @@ export function addOffload(root: Command): void {
       "import s3://records/1f0c5a9e7b3d2c48/7 --topic orders",
     ),
   )
-    .option("--topic <NAME>", "the topic that gets them; it is created if necessary")
+    .option("--topic <NAME>", "the topic that gets them")
     .option("--after <INDEX>", "leave out what the log had up to this entry [0]")
     .addOption(rare("--offload-key-file <FILE>", "keys that encrypt the objects [none]"))
     .addOption(rare("--allow-missing", "go on without records that cannot be read"))

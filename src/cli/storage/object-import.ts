@@ -11,29 +11,24 @@ import { type ObjectStore, readEach } from "../../backup/offline/stored-objects.
 import { describeGap, type Gap } from "../../backup/rewind/losses.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
 import { equalBytes } from "../../core/base/encoding/bytes.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { bodyOf, type Entry } from "../../core/entries/entry.ts";
 import { recordsOfBody } from "../../core/entries/entry-records.ts";
 import { markTombstones, timeOf } from "../../core/entries/record-batch.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import {
-  grouped,
-  Progress,
-  printNote,
-  printResult,
-  printWarning,
-} from "../../terminal/terminal.ts";
+import { grouped, Progress, printResult, printWarning } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 import { countOf } from "./entry-lines.ts";
 import { openStore, type StoreFlags } from "./offloaded.ts";
+import { remindOfLosses } from "./shortfalls.ts";
 
 const CURSOR_MS = 30 * 86_400_000;
 const APPEND_BYTES = 256 * 1024;
 /** What a record costs in an append, beside its own bytes. */
 const RECORD_BYTES = 32;
 const NAMED_MAX = 10;
-
-import { remindOfLosses } from "./shortfalls.ts";
+const KEEPING_FLAGS = "--cleanup delete --retention unlimited --retention-bytes unlimited";
 
 export interface ImportFlags extends StoreFlags {
   readonly topic?: string;
@@ -169,16 +164,14 @@ async function copyObjects(
 async function targetOf(client: CairnClient, topic: string, partitions: number) {
   const target = await client.describeTopic(topic).catch(async (error: unknown) => {
     if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
-    // The cluster's limit by size did not apply to these records.
-    await client.createTopic(topic, {
-      partitions,
-      settings: { cleanup: "delete", retentionBytes: null },
-    });
-    printNote(
-      `warning: created ${topic} with the fewest partitions that hold these records, ${partitions}. The objects do not say how many the original had. ` +
-        `If it had more, run \`cairn topics configure ${topic} --partitions N\` before producers start, or keys will change their partition`,
+    // A guess could move keys to other partitions, or let the cluster's retention delete the records.
+    throw new CommandError(
+      [
+        `the topic ${topic} does not exist, and the objects do not say how many partitions and which retention it had`,
+        `create it as it was, with at least these partitions: cairn topics create ${quoted(topic)} --partitions ${partitions} ${KEEPING_FLAGS}`,
+      ],
+      EXIT.usage,
     );
-    return client.describeTopic(topic);
   });
   if (target.partitions.length >= partitions) return target;
   const what = `the objects have ${partitions} partitions, and ${topic} has ${target.partitions.length}`;

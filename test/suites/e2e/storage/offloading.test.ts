@@ -454,6 +454,9 @@ test("a restored cluster imports newer objects and adopts the borrowed ones, and
   await agent.says(/became-leader/);
   expect(await cluster.run("offload")).toMatch(/borrowed: \d+ object/);
   const [printed = ""] = /offload import .*--topic later.*/.exec(stderr) ?? [];
+  const refused = await cairn(printed.split(" "), { cwd });
+  const [creation = ""] = /topics create later --partitions 2 .*/.exec(refused.stderr) ?? [];
+  await cluster.run(creation);
   expect(await cluster.run(printed)).toContain("appended 4 records");
   expect(await consumeLater()).toEqual(later);
   expect(await cluster.run("offload adopt --yes")).toContain("the cluster is independent");
