@@ -139,7 +139,10 @@ export function* restoreInto(
     ? yield* cut.end(check, options.objects.open)
     : { state: check.state, losses: { ...noLosses(), trims: check.trims }, offloaded: new Set() };
   const { trims, ...losses } = all;
-  if (until?.isExact) expectExact(losses, until, point.index === check.point.index ? whole : null);
+  // Only --exact knows the transactions at the advised time, so compaction must not rule it out.
+  const unaccepted = options.allowsMissing ? { ...losses, compacted: [] } : losses;
+  if (until?.isExact)
+    expectExact(unaccepted, until, point.index === check.point.index ? whole : null);
   const lacking = [...losses.missing, ...losses.doubtful].filter(({ topic }) =>
     offloaded.has(topic),
   );
@@ -190,6 +193,8 @@ function expectExact(
   if (whole !== null && endsBefore(whole, until.ms))
     lines.push(`the backup is of ${whole.manifest.time}, so later records are missing`);
   if (lines.length === 0) return;
+  if (losses.compacted.length > 0)
+    lines.push("--allow-missing accepts what compaction has removed");
   const what = `--exact: ${until.text} cannot be restored exactly. Without --exact,`;
   throw new Failure([what, ...lines, ...adviseTime(losses)], "bad-input");
 }

@@ -333,7 +333,11 @@ describe("a restore to a time", () => {
       commitIndex,
       true,
     ]);
-    const alone = await restore(newer, `${into}-alone`, { until });
+    const exactly = (allowMissing: boolean) =>
+      restore(newer, `${into}-alone`, { until, exact: true, allowMissing });
+    await expect(exactly(false)).rejects.toThrow("compaction may have removed");
+    expect(await exactly(true)).toMatchObject({ missing: [] });
+    const alone = await restore(newer, `${into}-inexact`, { until });
     expect(alone.missing).toMatchObject([
       { topic: "default", startOffset: 0 },
       { ...prices, startOffset: 0, endOffset: 2 },

@@ -52,7 +52,8 @@ async function bank({ raisesEpoch = false, compacted = TOPICS } = {}) {
 
 async function restoredTo(time: number | string, exact = false) {
   const [address, until] = [await addressOf(), new Date(time).toISOString()];
-  const result = await restore(BUCKET, newPath(), { address, until, exact });
+  // Compaction has removed values, which --exact would refuse.
+  const result = await restore(BUCKET, newPath(), { address, until, exact, allowMissing: exact });
   const { debits = [], credits = [] } = await recordsOf(await clientOf(result.into, address));
   expect(credits).toEqual(debits);
   return { ...result, names: debits.map((record) => record.split("=")[0]) };

@@ -41,7 +41,7 @@ export function describeGap({ topic, partition, startOffset, endOffset }: Gap): 
 
 /** Each kind of difference from the log of that time: a heading, and one line for each place. */
 export function describeLosses(losses: Omit<Losses, "trims">): [string, ...string[]][] {
-  const { missing, doubtful, hidden, rewound, reconfigured } = losses;
+  const { missing, doubtful, compacted, hidden, rewound, reconfigured } = losses;
   const indented = (name: string) => `  ${name}`;
   const all: [string, ...string[]][] = [
     [
@@ -56,6 +56,10 @@ export function describeLosses(losses: Omit<Losses, "trims">): [string, ...strin
       "some of these records are restored as aborted, although they may have been committed by then; " +
         "the markers of their transactions are gone:",
       ...hidden.map(describeGap),
+    ],
+    [
+      "compaction may have removed values or tombstones of that time:",
+      ...compacted.map(describeGap),
     ],
     ["these consumers are restored to an earlier position:", ...rewound.map(indented)],
     ["these topics have the settings of a later time:", ...reconfigured.map(indented)],

@@ -35,12 +35,7 @@ import {
   restoreInto,
   type VerifiedBackup,
 } from "../../backup/restore.ts";
-import {
-  adviseTime,
-  describeGap,
-  describeLosses,
-  type Losses,
-} from "../../backup/rewind/losses.ts";
+import { adviseTime, describeLosses, type Losses } from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
 import { Failure } from "../../core/base/failure.ts";
@@ -67,7 +62,7 @@ import {
   withObjectCheck,
 } from "./offloaded.ts";
 import { describeGaps, type GapFlags, parseGapSizes } from "./offset-gaps.ts";
-import { COMPACTED, failIfIncomplete, remindOfLosses, shortfallOf } from "./shortfalls.ts";
+import { failIfIncomplete, remindOfLosses, shortfallOf } from "./shortfalls.ts";
 
 export interface RestoreFlags extends BucketFlags, ObjectFlags, GapFlags {
   readonly configFile?: string;
@@ -270,10 +265,7 @@ function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
 }
 
 export function warnOf(losses: Omit<Losses, "trims">): void {
-  const warnings = describeLosses(losses);
-  const compacted = losses.compacted.map(describeGap);
-  if (compacted.length > 0) warnings.push([COMPACTED, ...compacted]);
-  for (const lines of warnings) printWarning(lines);
+  for (const lines of describeLosses(losses)) printWarning(lines);
   for (const line of adviseTime(losses)) printNote(line);
 }
 

@@ -1,7 +1,7 @@
 // What a restored log lacks of what was asked for. Commands put it into their last line and their JSON.
 
 import { endsBefore, type RestoredLog } from "../../backup/restore.ts";
-import { describeGap, describeLosses } from "../../backup/rewind/losses.ts";
+import { describeLosses } from "../../backup/rewind/losses.ts";
 import { CommandError } from "../../terminal/exit.ts";
 
 export interface Shortfall {
@@ -27,7 +27,6 @@ export function shortfallOf(
     ...{ missing, doubtful, hidden, compacted, rewound: topic === undefined ? rewound : [] },
     reconfigured: reconfigured.filter(isWanted),
   });
-  if (compacted.length > 0) losses.push([COMPACTED, ...compacted.map(describeGap)]);
   const mayBeLost = losses.map(([what, ...places]) => what + places.join(";").replace(/ +/g, " "));
   const isShort = untilMs !== null && endsBefore(restored, untilMs);
   if (isShort) mayBeLost.unshift(`records that were appended after ${manifest.time} are missing`);
@@ -38,8 +37,6 @@ export function shortfallOf(
   const time = untilMs === null || isShort ? manifest.time : new Date(untilMs).toISOString();
   return { time, complete: mayBeLost.length === 0, mayBeLost };
 }
-
-export const COMPACTED = "compaction may have removed values or tombstones of that time:";
 
 /** The last line of a result, if anything may be lost. The details are above it. */
 export function remindOfLosses({ length }: readonly unknown[]): string[] {
