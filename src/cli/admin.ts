@@ -7,9 +7,10 @@ import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictTrim } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { findTarget, type Target, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
+import { checkListeners, predictVoterLoss } from "./voter-checks.ts";
 
 /** A change of one member. */
 type MemberChange = Exclude<MembershipChange, { kind: "set" }>;
@@ -36,8 +37,13 @@ export async function awaitChange(
 }
 
 /** Makes the change and shows the member's replication lag meanwhile. */
-async function makeChange(change: MemberChange, done: string, flags: OutputFlags): Promise<void> {
+async function makeChange(
+  change: MemberChange,
+  done: string,
+  flags: OutputFlags & ConfirmFlags,
+): Promise<void> {
   const target = findTarget(flags);
+  await checkChange(target, change, flags);
   await withClient(target, { timeoutMs: CALL_TIMEOUT_MS }, async (client) => {
     const changed = awaitChange(client, change);
     const stopShowing = showLag(client, change.kind === "replace" ? change.withName : change.name);
@@ -48,6 +54,23 @@ async function makeChange(change: MemberChange, done: string, flags: OutputFlags
     }
   });
   await printResult(flags, change, done);
+}
+
+async function checkChange(
+  target: Target,
+  change: MemberChange,
+  flags: ConfirmFlags,
+): Promise<void> {
+  switch (change.kind) {
+    case "add":
+      return change.asVoter ? checkListeners(target, change.name, change.address) : undefined;
+    case "replace":
+      return checkListeners(target, change.withName, change.withAddress);
+    case "promote":
+      return checkListeners(target, change.name);
+    default:
+      if (flags.yes !== true) await warnAndAsk(await predictVoterLoss(target, change.name), flags);
+  }
 }
 
 /** Shows the member's lag regularly. Returns a function that stops it. */
@@ -112,7 +135,7 @@ const BY_NAME = {
 export function runByName(
   kind: keyof typeof BY_NAME,
   name: string,
-  flags: OutputFlags,
+  flags: OutputFlags & ConfirmFlags,
 ): Promise<void> {
   return makeChange({ kind, name }, `${name} ${BY_NAME[kind]}`, flags);
 }

@@ -396,11 +396,14 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
     Status: async (caller) =>
       convert(
         await admin.examinedStatus(caller),
-        ({ status, version, findings, limits, gossip, indexKind }) => ({
+        ({ status, version, findings, kafkaListeners, limits, gossip, indexKind }) => ({
           ...status,
           version,
           findings,
-          kafkaListeners: status.members.find(({ id }) => id === status.name)?.kafkaAddress ?? "",
+          kafkaListeners:
+            status.members.find(({ id }) => id === status.name)?.kafkaAddress ??
+            kafkaListeners ??
+            "",
           limits,
           offload: offload.status,
           ...service.rights.status,

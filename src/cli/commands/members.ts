@@ -135,7 +135,9 @@ function addMembershipChanges(admin: Command): void {
     .option("--learner", "a member that receives the log and does not vote")
     .action(async (name, address, flags) => (await module()).runAdd(name, address, flags));
   for (const [kind, what] of Object.entries(CHANGES_BY_NAME)) {
-    add(`${kind} <NAME>`, what, `${kind} n4`).action(async (name, flags) =>
+    const command = add(`${kind} <NAME>`, what, `${kind} n4`);
+    if (kind !== "promote") command.option("--yes", "do not ask if fewer than three voters stay");
+    command.action(async (name, flags) =>
       (await module()).runByName(kind as keyof typeof CHANGES_BY_NAME, name, flags),
     );
   }

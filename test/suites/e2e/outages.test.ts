@@ -188,7 +188,7 @@ const OUTAGES: readonly Outage[] = [
   {
     name: "removed members that still run",
     async strike(cluster) {
-      for (const name of ["n3", "n2"]) await cluster.succeeds(`admin remove ${name}`);
+      for (const name of ["n3", "n2"]) await cluster.succeeds(`admin remove ${name} --yes`);
     },
     cause: /n[23]: .*\[not-a-member]\n.*stop and disable/,
     faults: 2,

@@ -32,6 +32,8 @@ import {
 export interface Examination {
   readonly version: string;
   readonly findings: readonly ClusterFinding[];
+  /** The list of members has them too, but only once the node is a member. */
+  readonly kafkaListeners?: string | undefined;
 }
 
 /** Findings name only the topics and users for which `allows` is true. */

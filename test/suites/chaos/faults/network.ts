@@ -111,7 +111,7 @@ export async function flapping(turn: Turn): Promise<void> {
 export async function removeWhileCut(turn: Turn): Promise<void> {
   const { cluster, leader } = turn;
   const node = drawFollower(turn);
-  const removal = cluster.command(["admin", "remove", node], leader);
+  const removal = cluster.command(["admin", "remove", node, "--yes"], leader);
   await sleep(drawMs(turn, 0, 1));
   await drop(turn, peersOf(turn, leader), async () => {
     await sleep(drawMs(turn, 2, 6));

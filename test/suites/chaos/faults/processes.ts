@@ -63,7 +63,7 @@ async function disturbCatchingUp(turn: Turn): Promise<void> {
 export async function removeAndAdd(turn: Turn): Promise<void> {
   const { cluster, node, setup } = turn;
   await bounce(turn, [node], {
-    meanwhile: () => cluster.command(["admin", "remove", node]),
+    meanwhile: () => cluster.command(["admin", "remove", node, "--yes"]),
     downMs: Math.min(60 * SECOND, 6 * setup.roundMs + 2 * TOMBSTONE_MS),
   });
   await cluster.insist(["admin", "add", node, addressOf(node, "grpc")]);
