@@ -206,6 +206,21 @@ test("a leader removes members that have failed for longer than the configured t
   expect(changeAt(10_000)).toEqual({ kind: "remove", name: "d", byDiscovery: true });
 });
 
+test("a leader also removes a member that gossip never knew, counting only while it is down", () => {
+  const four = [...names, "d" as NodeId];
+  const grace = { ...options, cleanupGrace: millis(10_000) };
+  const discovery = new Discovery(grace, ownTags(grace, view()));
+  const changeAt = (ms: number, isUp: boolean) => {
+    const members = four.map((name) => info(name, isUp || name !== "d"));
+    return discovery.poll(at(ms), view({ gossip: names.map((name) => seen(name)), members }))
+      .change;
+  };
+  expect(changeAt(0, true)).toBeNull();
+  expect(changeAt(20_000, false)).toBeNull();
+  expect(changeAt(29_999, false)).toBeNull();
+  expect(changeAt(30_000, false)).toEqual({ kind: "remove", name: "d", byDiscovery: true });
+});
+
 test("a member that returns while it is being removed for its absence is admitted again", () => {
   const four = [...names, "d" as NodeId];
   const away = four.map((name) => seen(name, name === "d" ? { status: "failed" } : {}));
