@@ -61,31 +61,47 @@ export function checkKeyedAppends(calls: readonly KeyedAppend[], log: KeyedLog):
 
 const isFirst = ({ value }: KeyedRecord): boolean => value.endsWith("/0");
 
-/** A request is stored only after the window of the last one with its key, and none of its records twice. */
-function checkStored(
+/** The log time between two records. If it is set back, a window counts from there. */
+function countPassedMs({ times }: KeyedLog, before: KeyedRecord, record: KeyedRecord): number {
+  const between = times.slice(before.index - 1, record.index);
+  return (between.at(-1) ?? 0) - between.reduce((a, b) => Math.min(a, b));
+}
+
+/** The records of a key, by their values. Each comes with the number of times that its request was stored. */
+function groupCopies(
   records: readonly KeyedRecord[],
-  { times, windowMs }: KeyedLog,
-): Finding | null {
+): { copies: KeyedRecord[]; requests: number }[] {
+  const byValue = Map.groupBy(records, ({ value }) => value);
+  return [...byValue].map(([value, copies]) => {
+    return { copies, requests: byValue.get(value.replace(/\d+$/, "0"))?.length ?? 0 };
+  });
+}
+
+/**
+ * A request is stored only after the window of the last one with its key, and none of its records twice.
+ * But the window may end between two parts of a repeat, and the later part is then stored again.
+ */
+function checkStored(records: readonly KeyedRecord[], log: KeyedLog): Finding | null {
+  const { windowMs } = log;
   const firsts = records.filter(isFirst);
   const early = firstOf(firsts.entries(), ([nth, record]) => {
     const before = firsts[nth - 1];
     if (before === undefined) return null;
-    // If log time is set back, the window counts from there.
-    const between = times.slice(before.index - 1, record.index);
-    const passedMs = (between.at(-1) ?? 0) - between.reduce((a, b) => Math.min(a, b));
+    const passedMs = countPassedMs(log, before, record);
     if (passedMs >= windowMs) return null;
     const second = `${describeValue(record)} follows after ${passedMs} ms; the window has ${windowMs}`;
     return violated("key-stored-once", `the log has ${describeValue(before)}`, second);
   });
-  const copies = Map.groupBy(records, ({ value }) => value);
   return (
     early ??
-    firstOf(copies, ([value, { length }]) => {
-      const requests = copies.get(value.replace(/\d+$/, "0"))?.length ?? 0;
-      const second = `its request was stored ${requests} times`;
-      return length > requests
-        ? violated("key-stored-once", `the log has ${value} ${length} times`, second)
-        : null;
+    firstOf(groupCopies(records), ({ copies, requests }) => {
+      const timely = copies.filter((copy, nth) => {
+        const before = copies[nth - 1];
+        return before === undefined || countPassedMs(log, before, copy) < windowMs;
+      });
+      if (timely.length <= requests) return null;
+      const second = `its request was stored ${requests} times, and the window has ${windowMs} ms`;
+      return violated("key-stored-once", `the log has ${describeValue(copies)}`, second);
     })
   );
 }
@@ -119,5 +135,9 @@ function checkAnswer(
   const given = JSON.stringify(answer.parts);
   const earlier = answers.get(first) ?? given;
   answers.set(first, earlier);
-  return given === earlier ? null : violated("key-answer", says, `another call got ${earlier}`);
+  const hasLateParts = groupCopies(records).some(
+    ({ copies, requests }) => copies.length > requests,
+  );
+  if (given === earlier || hasLateParts) return null;
+  return violated("key-answer", says, `another call got ${earlier}`);
 }
