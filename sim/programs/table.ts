@@ -29,6 +29,8 @@ const VALUES = ["valid", "valid", "valid", "valid", "none", "none", "invalid"] a
 const OPTIONS = { attemptTimeoutMs: 250, timeoutMs: 3000 };
 const LOOK_MS = 25;
 const FILL_MS = 100;
+/** So many writes fill the segment that has the tombstones. */
+const FILLS = 4;
 /** It fills segments, so that compaction runs. */
 const PADDING = " ".repeat(200);
 
@@ -87,17 +89,16 @@ export class Tables {
     this.#look(near);
   }
 
-  /** Deletes some keys, and then writes others for so long that the tombstones can expire. */
+  /** Deletes some keys, seals their segment with others, and waits until the tombstones can have expired. */
   async #outlastTombstones(client: CairnClient): Promise<void> {
     const { keys, absenceMs } = this.#planned;
     const deleted = Array.from({ length: keys >> 1 }, (_, n) => this.#record(`key-${n}`, "none"));
     await this.#append(client, deleted, "plain");
-    for (
-      const endMs = performance.now() + absenceMs;
-      performance.now() < endMs;
-      await sleep(FILL_MS)
-    )
+    if (absenceMs === 0) return;
+    const absence = sleep(absenceMs);
+    for (let nth = 0; nth < FILLS; nth++, await sleep(FILL_MS))
       await this.#write(client, 12, "plain", "filler");
+    await absence;
   }
 
   #write(client: CairnClient, count: number, how: Way, prefix = "key"): Promise<Appended> {
