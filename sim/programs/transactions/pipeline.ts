@@ -17,6 +17,7 @@ import { report } from "../schedule.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { runCairnProcess } from "./cairn-process.ts";
 import { KafkaProcess } from "./kafka-process.ts";
+import { abortListed } from "./listed-aborts.ts";
 import { fetchCommitted, noteRead, type Position, readCommitted } from "./readers.ts";
 import { Worker } from "./worker.ts";
 
@@ -57,7 +58,12 @@ export class Pipeline {
     if ((await Promise.all(topics.map((topic) => this.#exists(topic)))).includes(false)) return;
     const copier = protocol === null ? null : this.#start(protocol, this.#group);
     const finish = async (): Promise<void> => {
-      await Promise.all([this.#follow(), ...writers.map((each) => this.#start(each, null).ended)]);
+      const writing = writers.map((each) => this.#start(each, null).ended);
+      await Promise.all([
+        this.#follow(),
+        abortListed(this.#environment, this.#planned),
+        ...writing,
+      ]);
       await this.#audit(input);
       if (copier !== null) await this.#awaitCopy();
       copier?.worker.done.abort(null);
