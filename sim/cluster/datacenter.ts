@@ -198,9 +198,9 @@ export class Datacenter {
     if (this.plan.store === undefined) return null;
     const store = new SimStore(this.timeline, this.plan.store, prng);
     storeOldObjects(this.plan, store);
-    store.witness = (by, operation, result) => {
+    store.witness = (by, operation, result, isOfCopy) => {
       this.digest.mixText(result.kind === "stored" ? result.name : result.kind);
-      this.observers.notify("storeApplied", this.#find(by), operation, result);
+      this.observers.notify("storeApplied", this.#find(by), operation, result, isOfCopy);
     };
     if (this.observers.has("storeAnswered"))
       store.answerWitness = (by, operation, result) =>

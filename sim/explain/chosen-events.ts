@@ -2,8 +2,8 @@
 // faults and elections before them, and what happened to the things that its facts name.
 
 import type { FormattedEvent } from "../observe/event-formatter.ts";
+import { describeInFull } from "../observe/full-values.ts";
 import { findEntriesAndFiles, findNames, type Mention } from "./fact-references.ts";
-import { describeInFull } from "./full-values.ts";
 
 /** An event of a cluster, or a call that a fuzzer has made. */
 export interface PastEvent extends Pick<FormattedEvent, "kind" | "what" | "value"> {
@@ -105,6 +105,10 @@ export function describeChosenEvents(
     ...moments.flatMap((moment) => chooseAround(events, moment, share)),
   ]);
   const expanded = new Set(exchanges.map(([answer]) => answer));
+  const isNamedEntry = findEntriesAndFiles(facts);
+  for (const event of chosen.keys())
+    if (event.kind === "entry" && event.what.includes("…") && isNamedEntry(event.what))
+      expanded.add(event);
   const describeChosen = (event: PastEvent): string[] => {
     const times = chosen.get(event) ?? 0;
     const line = describe(event) + (times > 1 ? ` (the last of ${times})` : "");

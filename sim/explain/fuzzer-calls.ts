@@ -95,7 +95,7 @@ class CallRecorder {
     this.#step = step;
     if (this.#restores.length > 0) return;
     this.#restores.push(
-      replaceGlobal(STORY, "tell", (what: string) => this.#say(null, "fault", what)),
+      replaceGlobal(STORY, "tell", (what: string, kind = "fault") => this.#say(null, kind, what)),
     );
     this.#watchRaft();
     this.#watchLog();

@@ -2,6 +2,7 @@
 
 import { difference } from "../checks/state/replayed-state.ts";
 import { describeValue, framesOf } from "../observe/format.ts";
+import { describeInFull } from "../observe/full-values.ts";
 
 /** Enough to find the check and its caller. */
 const CHECK_FRAMES = 3;
@@ -9,8 +10,13 @@ const CHECK_FRAMES = 3;
 /** Says what an object under test stands for, if a fuzzer has several. A failure shows it. */
 export const PART_ROLES: WeakMap<object, string> = new WeakMap();
 
-/** `tell` adds a line to the events, for a fault that no call shows. It exists only while a failure is explained. */
-export const STORY: { readonly tell?: (what: string) => void } = {};
+/**
+ * `tell` adds a line to the events, for a fault or a call of a plain function, which no wrapped method
+ * shows. It exists only while a failure is explained.
+ */
+export const STORY: {
+  readonly tell?: (what: string, kind?: "fault" | "call" | "result" | "entry") => void;
+} = {};
 
 /** The first line of the message is the broken rule, and each further line is a fact. */
 export class BrokenPromise extends Error {}
@@ -20,9 +26,19 @@ export function demand(isKept: boolean, promise: string, facts?: object): assert
   if (isKept) return;
   const known = Object.entries(facts ?? {}).map(([name, value]) => {
     const text = typeof value === "string" ? JSON.stringify(value) : describeValue(value);
-    return `\`${name}\` is ${text}`;
+    return `\`${name}\` is ${text.includes("…") ? describeInFull(value).join(" ") : text}`;
   });
   throw new BrokenPromise([promise, ...known].join("\n"));
+}
+
+/** As `demand`, for a rule with several conditions. A failure names those that are false. */
+export function demandAll(
+  conditions: Readonly<Record<string, boolean>>,
+  promise: string,
+  facts?: object,
+): void {
+  const broken = Object.entries(conditions).filter(([, isKept]) => !isKept);
+  if (broken.length > 0) demand(false, promise, { ...Object.fromEntries(broken), ...facts });
 }
 
 /** Fields that `expected` does not have are not compared. */
@@ -41,6 +57,6 @@ export function factsOfFailure(subject: string, error: Error): string[] {
   );
   if (!(error instanceof BrokenPromise))
     return [`${subject} fails with ${error.name}: ${first}`, ...details, ...frames];
-  const checks = frames.filter((frame) => !/^at (\w+\.)?demand(Same)? /.test(frame));
+  const checks = frames.filter((frame) => !/^at (\w+\.)?demand(Same|All)? /.test(frame));
   return [`${subject} breaks the rule that ${first}`, ...details, ...checks.slice(0, CHECK_FRAMES)];
 }

@@ -128,8 +128,13 @@ export interface Violation {
 export interface Observer {
   /** Called once, before the first node starts. */
   attach?(stage: Stage): void;
-  /** An operation of the object store took effect. The node may be down by now. */
-  storeApplied?(node: Computer, operation: StoreOperation, result: StoreResult): void;
+  /** An operation of the object store took effect. The node may be down by now. With `isOfCopy`, its namesake in a copy of the cluster has asked for it. */
+  storeApplied?(
+    node: Computer,
+    operation: StoreOperation,
+    result: StoreResult,
+    isOfCopy?: boolean,
+  ): void;
   /** The object store answers a request. A failed write or deletion may still take effect. */
   storeAnswered?(node: Computer, operation: StoreOperation, result: StoreResult): void;
   nodeStarted?(node: Computer): void;

@@ -47,8 +47,15 @@ export class WorkFormatter extends EventFormatter {
     this.say(name, "store", `${describeFields(operation)}: ${describeFields(result)}`);
   }
 
-  storeApplied({ name }: Computer, operation: StoreOperation): void {
-    if (this.#failedOperations.has(operation))
+  storeApplied(
+    { name }: Computer,
+    operation: StoreOperation,
+    _result: StoreResult,
+    isOfCopy?: boolean,
+  ): void {
+    if (isOfCopy)
+      this.say(null, "store", `${name} of the cluster's copy: ${describeFields(operation)}`);
+    else if (this.#failedOperations.has(operation))
       this.say(name, "store", `${describeFields(operation)}: takes effect after its failure`);
   }
 
@@ -75,6 +82,6 @@ export class WorkFormatter extends EventFormatter {
     const key = `${head.index} ${head.term} ${head.bodyCrc}`;
     if ((head.kind as string) === "marker" || this.#entries.has(key)) return;
     this.#entries.add(key);
-    this.say(name, "entry", describeValue(head, -2).slice(1, -1));
+    this.say(name, "entry", describeValue(head, -2).slice(1, -1), { value: head.control });
   }
 }

@@ -51,7 +51,12 @@ export interface StoreUser extends StoreSettings {
 }
 
 /** Called when an operation has taken effect, whether or not its sender learns of it. */
-export type StoreWitness = (by: NodeId, operation: StoreOperation, result: StoreResult) => void;
+export type StoreWitness = (
+  by: NodeId,
+  operation: StoreOperation,
+  result: StoreResult,
+  isOfCopy?: boolean,
+) => void;
 
 export class SimStore {
   /** Faults may remove objects, or replace them with damaged ones. */
@@ -221,7 +226,7 @@ export class SimStore {
     const apply = (): StoreResult => {
       const plain = this.perform(operation);
       const result = plain.kind === "stored" ? { ...plain, keyId } : plain;
-      if (!isOfCopy || operation.kind === "delete") this.witness(by, operation, result);
+      if (!isOfCopy || operation.kind === "delete") this.witness(by, operation, result, isOfCopy);
       return result;
     };
     const arrivesAt = timeline.now + this.#drawDelay();

@@ -80,7 +80,12 @@ export class StoredObjects extends Checker {
     this.#checked = objects.length;
   }
 
-  storeApplied(node: Computer, operation: StoreOperation, result: StoreResult): void {
+  storeApplied(
+    node: Computer,
+    operation: StoreOperation,
+    result: StoreResult,
+    isOfCopy = false,
+  ): void {
     const name = result.kind === "stored" ? result.name : "name" in operation ? operation.name : "";
     if (name === "" || isClaim(name)) return;
     if (result.kind === "stored" && result.keyId === "" && this.stage.plan.store?.isEncrypted)
@@ -96,7 +101,7 @@ export class StoredObjects extends Checker {
     const bytes = this.stage.store?.objects.get(name)?.bytes;
     if (operation.kind === "put" && bytes !== undefined && known === undefined)
       this.#written.set(name, { bytes, by: node.name, isReadByOther: false, isDeleted: false });
-    if (operation.kind === "delete") this.#checkDeleted(node, name);
+    if (operation.kind === "delete") this.#checkDeleted(node, name, isOfCopy);
     if (known === undefined) return;
     if (operation.kind === "get" && result.kind === "read" && node.name !== known.by) {
       const isAtEnd = operation.position + result.bytes.length === known.bytes.length;
@@ -181,11 +186,11 @@ export class StoredObjects extends Checker {
     return null;
   }
 
-  #checkDeleted(node: Computer, name: string): void {
+  #checkDeleted(node: Computer, name: string, isOfCopy: boolean): void {
     const { topics, committed } = this.#truth;
     const object = topics.offload.objects.find((each) => each.name === name);
     if (object === undefined) return;
-    const deletes = `${node.name} deletes it`;
+    const deletes = `${node.name}${isOfCopy ? " of the cluster's copy" : ""} deletes it`;
     if (object.diedIndex === Infinity) {
       this.fail("object-stays", node, `entry ${object.index} lists ${name}`, deletes);
       return;

@@ -5,7 +5,7 @@
 import type { Micros } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { LAN_PROFILE } from "../../../src/core/gossip/profiles.ts";
-import { demand } from "../expectations.ts";
+import { demand, demandAll } from "../expectations.ts";
 import { type FleetNode, id, seconds } from "./fleet.ts";
 import { nameOf, Senders } from "./senders.ts";
 
@@ -79,9 +79,13 @@ export class SerfRun {
     const newcomer = fleet.start(owner.name);
     fleet.join(newcomer, contact);
     const hasLost = fleet.runUntil(() => !isRunning(newcomer), DISSEMINATION);
-    demand(hasLost && isRunning(owner), "only the newcomer loses a contested name", {
-      owner: owner.name,
-    });
+    demandAll(
+      { hasLost, isOwnerRunning: isRunning(owner) },
+      "only the newcomer loses a contested name",
+      {
+        owner: owner.name,
+      },
+    );
     fleet.kill(newcomer);
     fleet.nodes.pop();
   }

@@ -11,7 +11,7 @@ import type {
   Timeouts,
 } from "../../../src/core/groups/group-requests.ts";
 import { GROUP_OPTIONS } from "../../../src/core/groups/groups.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import {
   type Asked,
   type Cause,
@@ -213,9 +213,13 @@ export class AssignedWatch implements GroupWatch {
     const { request, answer } = asked;
     if (asked.isCancelled) member.beat = null;
     else if (answer === null) {
-      demand(now < until && request.generation === logged.number, "a heartbeat ends in time", {
-        asked,
-      });
+      demandAll(
+        { isInTime: now < until, isCurrent: request.generation === logged.number },
+        "a heartbeat ends in time",
+        {
+          asked,
+        },
+      );
       if (member.told?.givesUp.length === 0) member.unaskedAt = now;
     } else {
       const isSame = answer.kind === "assigned" && answer.version === request.version;
@@ -292,8 +296,8 @@ export class AssignedWatch implements GroupWatch {
       );
       const wanted = topics.flatMap(scene.partitionsOf);
       const isWanted = listed.partitions.every((each) => owned.has(each) || wanted.includes(each));
-      demand(
-        isWanted && wanted.every((each) => given.includes(each)),
+      demandAll(
+        { isWanted, isAllGiven: wanted.every((each) => given.includes(each)) },
         "members get what they want",
         { listed },
       );

@@ -7,7 +7,7 @@ import type {
   Timeouts,
 } from "../../../src/core/groups/group-requests.ts";
 import { assignmentOf, bytesOfText } from "../../clients/classic-member.ts";
-import { demand } from "../expectations.ts";
+import { demandAll } from "../expectations.ts";
 import {
   type Asked,
   drawTimeouts,
@@ -99,8 +99,8 @@ export class ClassicClients implements GroupClients {
     for (const process of this.#processes) {
       const { id, joined, isSynced } = this.#read(process);
       const isMember = view?.members.some((each) => each.id === id) === true;
-      demand(
-        isMember && isSynced && joined?.generation === view?.generation,
+      demandAll(
+        { isMember, isSynced, isCurrent: joined?.generation === view?.generation },
         `${id} has its share`,
       );
     }

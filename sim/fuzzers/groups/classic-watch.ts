@@ -13,7 +13,7 @@ import type {
   Timeouts,
 } from "../../../src/core/groups/group-requests.ts";
 import { GROUP_OPTIONS } from "../../../src/core/groups/groups.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import {
   type Asked,
   type Cause,
@@ -324,9 +324,13 @@ export class ClassicWatch implements GroupWatch {
     if (all.length === 0) return;
     demand(all[0]?.join !== null, "the member that assigns is there");
     const isChosen = this.#isPreferred(protocol?.name);
-    demand(isChosen && protocol?.type === this.#type, "most members prefer the protocol", {
-      protocol,
-    });
+    demandAll(
+      { isChosen, hasGroupType: protocol?.type === this.#type },
+      "most members prefer the protocol",
+      {
+        protocol,
+      },
+    );
   }
 
   /** A join waits for its generation, and a request for an assignment for the first member. */
@@ -362,7 +366,11 @@ export class ClassicWatch implements GroupWatch {
     member.join = null;
     const { number: generation, protocol, members } = logged;
     const isListed = members.some((each) => each.id === id);
-    demand(!isMoving && isListed, "a member learns only of a generation that has it", { id });
+    demandAll(
+      { isSettled: !isMoving, isListed },
+      "a member learns only of a generation that has it",
+      { id },
+    );
     const leader = (pending ?? logged).members[0]?.id;
     const listed = [...(id === leader ? this.#members.values() : [])].map((each) => {
       const offer = each.protocols.find(({ name }) => name === protocol?.name);

@@ -17,7 +17,7 @@ import { isBodyWhole } from "../../../src/core/log/format/frame.ts";
 import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/core/log/protocol.ts";
 import type { CorruptEntry } from "../../../src/core/log/repair/corrupt-entries.ts";
 import type { DiskSpell } from "../../world/disk-errors.ts";
-import { demand } from "../expectations.ts";
+import { demand, demandAll } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";
 import { LogDamage } from "./log-damage.ts";
 import type { SlowLog } from "./slow-log.ts";
@@ -199,7 +199,9 @@ export class LogFaults {
       const body = position + FRAME_HEADER_BYTES;
       const isDurable = disk.survivesPowerLoss(segment.store, body, body + head.bodyLength);
       const isRight = isBodyWhole(disk.contentOf(segment.store).read, position, head);
-      demand(isDurable && isRight, "a restored entry is intact and durable", { index: head.index });
+      demandAll({ isDurable, isRight }, "a restored entry is intact and durable", {
+        index: head.index,
+      });
     }
   }
 

@@ -9,7 +9,7 @@ import type {
   PartitionExcess,
   PartitionLimits,
 } from "../../../src/core/log/retention/retention.ts";
-import { demand } from "../expectations.ts";
+import { demand, demandAll } from "../expectations.ts";
 import {
   bytesOf,
   type Entries,
@@ -120,9 +120,13 @@ function demandHarmless(
   const kept = own.filter(({ partition }) => (partition?.offset ?? 0) >= trim.startOffset);
   const last = own[own.length - kept.length - 1]?.index ?? 0;
   const isAtEnd = endOf(entries, limits.partition, last) === trim.startOffset;
-  demand(isAtEnd && trim.startOffset > limits.startOffset, "a trim removes whole entries", {
-    trim,
-  });
+  demandAll(
+    { isAtEnd, removesRecords: trim.startOffset > limits.startOffset },
+    "a trim removes whole entries",
+    {
+      trim,
+    },
+  );
   const next = kept[0]?.index ?? entries.length + 1;
   demand(trim.keptFrom <= next, "no record that a trim keeps is before keptFrom", { trim, next });
   const { bytesMax, ageMsMax } = limits;

@@ -9,7 +9,7 @@ import type { LogOpened } from "../../../src/core/log/protocol.ts";
 import { Applier } from "../../../src/core/node/machine/applier.ts";
 import type { ReadPlace } from "../../../src/core/node/replica.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 
 type Method = keyof StateMachine;
@@ -165,7 +165,10 @@ export class ApplierRun {
     if (place === null) return;
     demand(this.#read === null, "it has one read at a time");
     demand(log.now - (this.#failedAt ?? -100) >= 100, "a failed read is not repeated at once");
-    demand(place.lastIndex <= upTo && place.bytesMax <= BYTES_MAX, "a read keeps its limits");
+    demandAll(
+      { keepsIndex: place.lastIndex <= upTo, keepsBytes: place.bytesMax <= BYTES_MAX },
+      "a read keeps its limits",
+    );
     this.#read = { ...place, isReplaced: false };
   }
 

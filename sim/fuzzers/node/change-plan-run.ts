@@ -23,7 +23,9 @@ import {
   planChange,
 } from "../../../src/core/node/membership/change-plan.ts";
 import type { ClusterInfo } from "../../../src/core/node/wire/cluster-info.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { describeFields, describeValue } from "../../observe/format.ts";
+import { describeInFull } from "../../observe/full-values.ts";
+import { demand, demandAll, demandSame, STORY } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";
 
 /** Three voters at first, and two spare nodes, so that one change can bring in several. */
@@ -84,7 +86,10 @@ export class ChangePlanRun {
     const input = drawWeighted(prng, INPUTS);
     if (input === "change") this.#perform(this.#drawChange(name));
     // The leader does the planning, so it stays as it is.
-    else if (node.id !== this.#leader) this.#nodes.set(name, this.#nodeAfter(input, node));
+    else if (node.id !== this.#leader) {
+      this.#nodes.set(name, this.#nodeAfter(input, node));
+      STORY.tell?.(`${input}: ${name} is now ${describeFields(this.#node(name))}`);
+    }
   }
 
   #nodeAfter(input: "move" | "wipe" | "set-state", node: Node): Node {
@@ -161,41 +166,55 @@ export class ChangePlanRun {
       startOf: (id: MemberId) => this.#startOf(id),
       isFull: () => false,
     };
-    return planChange(change, view, isBegun);
+    const { voters, learners } = this.#membership;
+    STORY.tell?.(
+      `planChange(${describeValue(change)}, isBegun ${isBegun}) on ${self}, with voters ${describeValue(voters)}, learners ${describeValue(learners)} and greetings of ${describeValue(others.map(({ id }) => id))}`,
+      "call",
+    );
+    const step = planChange(change, view, isBegun);
+    STORY.tell?.(`planChange: ${describeInFull(step).join(" ")}`, "result");
+    return step;
   }
 
   /** Checks one step, and commits it. */
   #commitStep(change: Change, next: Membership): void {
     const last = this.#membership;
-    const demandOfStep = (isKept: boolean, what: string) =>
-      demand(isKept, what, { change, last, next });
+    const facts = { change, last: withoutFounding(last), next: withoutFounding(next) };
     demandSame("what is wrong with a planned membership", brokenMembership(next), null);
     const up = next.voters.filter((id) => this.#isUp(id));
     const isWeakened = last.voters.some((id) => this.#isUp(id) && !next.voters.includes(id));
     const hasMajority = 2 * up.length > next.voters.length;
-    demandOfStep(next.voters.length > 0 && (hasMajority || !isWeakened), "a majority stays");
+    demandAll(
+      { hasVoters: next.voters.length > 0, keepsMajority: hasMajority || !isWeakened },
+      "a majority stays",
+      facts,
+    );
     const isOperator = !("byDiscovery" in change);
     for (const name of NAMES) {
       const [was, is] = [memberIn(last, name), memberIn(next, name)];
       const [from, to] = [roleIn(last, name), roleIn(next, name)];
       const { id, start, state } = this.#node(name);
       if (from === to && was?.id === is?.id && was?.address === is?.address) continue;
-      demandOfStep(namesIn(change).includes(name), "other members stay as they are");
-      demandOfStep(
+      const ofMember = { name, from, to, ...facts };
+      demand(namesIn(change).includes(name), "other members stay as they are", ofMember);
+      demand(
         isOperator || to === "none" || !this.#isRemovedByOperator(name),
         "discovery undoes nothing",
+        ofMember,
       );
       if (is !== undefined && is.id !== was?.id) {
         const isFit = is.id === id && state === "up";
-        demandOfStep(isFit && to !== "voter", "a new member answers, and is a learner first");
+        demand(isFit, "a new member answers", ofMember);
+        demand(to !== "voter", "a new member is a learner first", ofMember);
       }
       const isOwedStill = from === "owed" && new Set(namesIn(change)).size === 1;
-      demandOfStep(!isOwedStill || to !== "learner", "a member stays owed its vote");
+      demand(!isOwedStill || to !== "learner", "a member stays owed its vote", ofMember);
       const isLowered = to === "none" || (from === "voter" && to === "learner");
       if (isLowered && isOperator && was?.id === id) this.#removedByOperator.set(id, start);
       else if (to === "voter" || from === "none") this.#removedByOperator.delete(id);
     }
     this.#membership = next;
+    STORY.tell?.(`membership, ${describeFields(facts.next)}`, "entry");
     // Any voter may plan the next step.
     if (up.length > 0) this.#leader = this.#prng.pick(up);
   }
@@ -280,6 +299,11 @@ export class ChangePlanRun {
     const { id, start } = this.#node(name);
     return this.#removedByOperator.get(id) === start;
   }
+}
+
+/** Leaves out what never changes here, and would fill the lines of a failure. */
+function withoutFounding({ founding: _, ...members }: Membership): object {
+  return members;
 }
 
 /** The nodes that a change is about. */

@@ -27,7 +27,7 @@ import { LogClock } from "../../../src/core/node/retention/log-clock.ts";
 import { Retention } from "../../../src/core/node/retention/retention.ts";
 import { State } from "../../../src/core/state/state.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
-import { demand } from "../expectations.ts";
+import { demand, demandAll } from "../expectations.ts";
 import { soloGate } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
 
@@ -294,7 +294,11 @@ export class ClocksRun {
     const goingOn = end.timestamp + this.#now - this.#logTimeSince - this.#time;
     const isAhead = errorMs > Math.max(0, goingOn) + MINUTE;
     if ((this.#hasHeardAll || this.#isNewLeader) && this.#now < this.#rightUntil) {
-      demand(!isAhead && errorMs >= -MINUTE, "a record has the right time", facts);
+      demandAll(
+        { isNotAhead: !isAhead, isNotBehind: errorMs >= -MINUTE },
+        "a record has the right time",
+        facts,
+      );
     }
     if (this.#isLeapInLog && known.every((error) => error === LEAP)) {
       demand(errorMs >= LEAP - MINUTE, "a leap that log time has made is not ignored again", facts);

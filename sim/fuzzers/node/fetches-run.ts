@@ -21,7 +21,7 @@ import { Fetches } from "../../../src/core/node/requests/fetches.ts";
 import type { Answer, FetchedPart, FetchPart } from "../../../src/core/ports/client-requests.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { type LongAnswer, splitAnswer } from "../../cluster/requests.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
 
@@ -257,7 +257,11 @@ export class FetchesRun {
     for (const { parts, isCancelled } of this.#open.values()) {
       for (const { part, began } of parts) {
         const bounds = this.#boundsOf(part);
-        demand(part.wait && !isCancelled, "a fetch waits only if its client wants that", { part });
+        demandAll(
+          { wantsToWait: part.wait, isOpen: !isCancelled },
+          "a fetch waits only if its client wants that",
+          { part },
+        );
         demand(bounds !== null && bounds.id === began?.id, "no fetch waits for a deleted topic");
         demand(this.#firstFor(part, bounds) === undefined, "no fetch waits in vain", {
           part,
@@ -289,7 +293,11 @@ export class FetchesRun {
       demand(asked !== null, "a part is answered once", { nth });
       left[nth] = null;
       if ("code" in result || result.entries.length > 0) this.#check(asked, result);
-      else demand(read.length > 0 && !open.isKept, "a part is empty only for lack of room");
+      else
+        demandAll(
+          { haveOthersRead: read.length > 0, isNotKept: !open.isKept },
+          "a part is empty only for lack of room",
+        );
     }
     if (open.isKept && !open.isCancelled) this.#kept.set(answer.requestId, left);
   }
@@ -317,7 +325,11 @@ export class FetchesRun {
     const isInRow = result.entries.every((entry, nth) => entry === records[at + nth]);
     demand(first !== undefined && isInRow, "an answer has committed records in a row", facts);
     const isWanted = endOf(first) > Math.max(fetch.from, began.startOffset);
-    demand(isWanted && first.timestamp >= (fetch.notBefore ?? 0), "it was asked for", facts);
+    demandAll(
+      { isWanted, isLateEnough: first.timestamp >= (fetch.notBefore ?? 0) },
+      "it was asked for",
+      facts,
+    );
     // Only a reader by time, or of a compacted topic, may pass over trimmed records.
     const maySkip = fetch.notBefore !== undefined || fetch.topic.name === "compact";
     const due = this.#firstFor(fetch, maySkip ? bounds : { ...bounds, startOffset: 0 });

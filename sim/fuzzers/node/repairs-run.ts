@@ -26,7 +26,7 @@ import { EntryRepair, SERVED_MAX } from "../../../src/core/node/repair/entry-rep
 import { StartRepair } from "../../../src/core/node/repair/start-repair.ts";
 import type { Replica } from "../../../src/core/node/replica.ts";
 import type { RaftEvent } from "../../../src/core/raft/protocol.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import { MEMBERS } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
 import { LossyWire, type Packet } from "./lossy-wire.ts";
@@ -152,7 +152,10 @@ class Member {
     this.repair.advance(now);
     this.refilling.advance(now);
     demandSame("whether Raft knows of lost entries", this.isHoled, this.lacksAny);
-    demand(this.repair.deadline > now && this.refilling.deadline > now, "deadlines move on");
+    demandAll(
+      { hasRepairMoved: this.repair.deadline > now, hasRefillMoved: this.refilling.deadline > now },
+      "deadlines move on",
+    );
     for (const { head } of this.corruptEntries) {
       const isNeeded = head.index > this.state.startOffset;
       demand(!isNeeded || !this.repair.isTrimmed(head.index), "only trimmed entries are given up");
@@ -168,7 +171,10 @@ class Member {
     if (message.kind === "entries-reply") {
       const { after, entries, begins } = message;
       const isInRow = entries.every(({ index }, nth) => index === after + 1 + nth);
-      demand(isInRow && entries.every(isCommitted), "a peer gets committed entries in a row");
+      demandAll(
+        { isInRow, areCommitted: entries.every(isCommitted) },
+        "a peer gets committed entries in a row",
+      );
       const isTrue = begins === null || (mayClaim(begins.index) && begins.index > after);
       demand(isTrue, "a lost start is not reported as a trim");
     } else if (message.kind === "entries-request") {

@@ -13,7 +13,7 @@ import {
   type RetainedLog,
   TopicRetention,
 } from "../../../src/core/node/retention/topic-retention.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { HOUR_MS, recordsDraft, WEEK_MS } from "../state/state-proposals.ts";
 
@@ -170,8 +170,12 @@ export class RetentionRun {
   #searches(partitions: Search["partitions"], now: number, answer: Search["answer"]): void {
     const { raft, state, time, hasProposals } = this.#log;
     demand(now === time, "a search has the present time");
-    demand(
-      this.#isLeading && this.#search === null && !hasProposals,
+    demandAll(
+      {
+        isLeading: this.#isLeading,
+        hasNoSearch: this.#search === null,
+        hasNoProposal: !hasProposals,
+      },
       "only an idle leader searches",
     );
     this.#search = { partitions, answer, term: raft.term, committed: state.committed.index };

@@ -26,7 +26,7 @@ import { OutputDraft } from "../../../src/core/node/output.ts";
 import { type SnapshotLog, Snapshots } from "../../../src/core/node/transfer/snapshots.ts";
 import { type SnapshotMessage, WINDOW_PARTS } from "../../../src/core/node/wire/snapshot-wire.ts";
 import type { RaftEvent } from "../../../src/core/raft/protocol.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import { SlowLog } from "../log/slow-log.ts";
 import { MEMBERS } from "../solo-log.ts";
 import { LossyWire, type Packet } from "./lossy-wire.ts";
@@ -139,7 +139,10 @@ export class SnapshotsRun {
     this.#sentBytes = 0;
     this.#askForSnapshot(false);
     this.#settle();
-    demand(!this.#lacks(id) && this.#attempts.size === 0, "a transfer without loss never waits");
+    demandAll(
+      { hasSnapshot: !this.#lacks(id), hasNoAttempt: this.#attempts.size === 0 },
+      "a transfer without loss never waits",
+    );
     demandSame("the bytes sent without loss", this.#sentBytes, this.#baseOf(id).stateBytes);
   }
 

@@ -12,7 +12,7 @@ import {
   ObjectReader,
 } from "../../../src/core/offload/object-reader.ts";
 import type { ObjectSource } from "../../../src/core/offload/object-reads.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import type { SoloLog } from "../solo-log.ts";
 import { type Offloaded, type OffloadedTopic, TOPIC } from "./offloaded-topic.ts";
 import type { SlowStore } from "./slow-store.ts";
@@ -170,9 +170,13 @@ export class ObjectReaders {
       fault.code === "damaged"
         ? [...suspects].some((name) => fault.file.endsWith(` ${name}`))
         : fault.code === "store-unavailable" && hasFailed;
-    demand(isTrue && !this.isWell, "a read fails only by a fault of the store", {
-      fault,
-      due: due?.object,
-    });
+    demandAll(
+      { isTrue, hasStoreFaults: !this.isWell },
+      "a read fails only by a fault of the store",
+      {
+        fault,
+        due: due?.object,
+      },
+    );
   }
 }

@@ -15,7 +15,7 @@ import type {
   Send,
 } from "../../../src/core/raft/protocol.ts";
 import type { Raft } from "../../../src/core/raft/raft.ts";
-import { demand } from "../expectations.ts";
+import { demand, demandAll } from "../expectations.ts";
 import { isQuorum } from "./oracle.ts";
 
 type AppendReply = Extract<RaftMessage, { kind: "append-reply" }>;
@@ -221,7 +221,7 @@ export class LeaderWatch {
       if (!before.membership.learners.includes(id)) continue;
       const isNear = this.#bytesBetween(peer.matchIndex, before.commitIndex) <= appendBytesMax;
       const isHeard = now < link.heardAt + electionTimeoutMin;
-      demand(isNear && isHeard && !peer.isMending, "a new voter has caught up");
+      demandAll({ isNear, isHeard, hasWholeLog: !peer.isMending }, "a new voter has caught up");
     }
     demand(uncertain * 2 < voters.length, "most new voters have complete logs");
   }

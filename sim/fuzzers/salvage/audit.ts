@@ -6,7 +6,7 @@ import type { Offset } from "../../../src/core/base/ids.ts";
 import { bodyOf, isMarker, type PartitionSpan, spanOf } from "../../../src/core/entries/entry.ts";
 import { decodeBatch } from "../../../src/core/entries/record-batch.ts";
 import { DEFAULT_TOPIC, type RecordBounds } from "../../../src/core/entries/topics.ts";
-import { demand } from "../expectations.ts";
+import { demand, demandAll } from "../expectations.ts";
 import {
   type Fact,
   GROUP,
@@ -139,7 +139,8 @@ export class Audit {
       const own = stored.get(offset);
       demand(own?.key === key && own.value === value, "a record is at its offset", {
         place,
-        offset,
+        read: { offset, key, value },
+        written: own,
       });
       demand(!isIn(this.#report.gaps, id, offset), "a listed gap has no record", { place, offset });
       const outcome = own.transaction?.outcome ?? "commit";
@@ -238,10 +239,14 @@ export class Audit {
       }
       const { index, offset, duplicate } = answer;
       if (isKept(batch)) {
-        demand(duplicate && offset === batch.first?.offset, "a retry is not doubled", {
-          place,
-          answer,
-        });
+        demandAll(
+          { duplicate, hasFirstOffset: offset === batch.first?.offset },
+          "a retry is not doubled",
+          {
+            place,
+            answer,
+          },
+        );
         this.#reached.add("an intact batch is repeated");
       } else {
         demand(!duplicate, "an acknowledged retry is stored", { place, answer });

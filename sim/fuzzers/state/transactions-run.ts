@@ -20,7 +20,7 @@ import { Outcomes } from "../../../src/core/node/replica/outcomes.ts";
 import { type FetchSource, PartitionScan } from "../../../src/core/node/replica/partition-scan.ts";
 import type { FoundPartition } from "../../../src/core/state/topic-state.ts";
 import { type Decision, TransactionModel } from "../../checks/state/transaction-model.ts";
-import { demand, demandSame } from "../expectations.ts";
+import { demand, demandAll, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "./state-proposals.ts";
 
@@ -181,10 +181,14 @@ export class TransactionsRun {
         result,
       });
       const next = result.nextOffset ?? endOf(result.entries.at(-1)?.partition as PartitionSpan);
-      demand(from < next && next <= stableOffset, "a read ends by the stable offset", {
-        from,
-        next,
-      });
+      demandAll(
+        { advances: from < next, isStable: next <= stableOffset },
+        "a read ends by the stable offset",
+        {
+          from,
+          next,
+        },
+      );
       const visible = this.#batches.filter(
         (each) =>
           endOf(each) > from &&

@@ -6,7 +6,7 @@ import { describeChosenEvents, type PastEvent } from "../../../sim/explain/chose
 import { Explanation } from "../../../sim/explain/explanation.ts";
 import { callsOfFuzzer, parseParameters } from "../../../sim/explain/fuzzer-calls.ts";
 import { Copy } from "../../../sim/fuzzers/archive/copy.ts";
-import { BrokenPromise } from "../../../sim/fuzzers/expectations.ts";
+import { BrokenPromise, demand, demandAll } from "../../../sim/fuzzers/expectations.ts";
 import { Audit } from "../../../sim/fuzzers/salvage/audit.ts";
 import { FUZZERS, runSolo } from "../../../sim/fuzzers/solo-runs.ts";
 import { replaceGlobal } from "../../../sim/observe/determinism-guard.ts";
@@ -14,8 +14,9 @@ import type { FormattedEvent } from "../../../sim/observe/event-formatter.ts";
 import { describeInstant } from "../../../sim/observe/format.ts";
 import type { Observer, Stage } from "../../../sim/observe/observer.ts";
 import { WorkFormatter } from "../../../sim/observe/work-formatter.ts";
-import { decodePlan, type Plan, planOf } from "../../../sim/plan/plan.ts";
+import { decodePlan, FUZZER_NAMES, type Plan, planOf } from "../../../sim/plan/plan.ts";
 import { runPlanAsync } from "../../../sim/run-async.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
 import { Links } from "../../../src/core/node/links/links.ts";
 import { AIMED_SEEDS, MUTANTS, seedsFor } from "../../suites/mutants/catalogue.ts";
 
@@ -137,6 +138,29 @@ describe("the failure of a fuzzer", () => {
     const [, role] = /`due` is "(node \w, start \d+, at \w:\d)"/.exec(text) ?? [];
     const [, part] = new RegExp(`^ {2}(Links\\d*) is ${role}\\.$`, "m").exec(text) ?? [];
     expect(text).toMatch(new RegExp(`step 400 +${part} +timer +alarm\\(now \\d+\\.\\d+ s\\)`));
+  });
+
+  test.each(FUZZER_NAMES)("%s has events, each with its step", (name) => {
+    const [subject, begin] = FUZZERS[name];
+    const failAtEnd = (prng: Prng) =>
+      [begin(prng)].flat().map((run) => ({
+        step: () => run.step(),
+        end: () => {
+          run.end();
+          demand(false, "it is planted");
+        },
+      }));
+    onTestFinished(replaceGlobal(FUZZERS, name, [subject, failAtEnd]));
+    // Raft's fuzzer plays a whole cluster in every 80th step.
+    const { calls } = callsOfFuzzer("1", name === "raft" ? 161 : 40, name);
+    expect(new Set(calls.map(({ at }) => at)).size).toBeGreaterThan(2);
+  });
+
+  test("names the false conditions of a rule, and cuts no fact short", () => {
+    const wide = { text: "a".repeat(300), last: 7 };
+    expect(() => demandAll({ isUp: true, isIdle: false }, "it rests", { wide })).toThrow(
+      new BrokenPromise(`it rests\n\`isIdle\` is false\n\`wide\` is {text ${wide.text}, last 7}`),
+    );
   });
 
   test("finds the names of parameters beside patterns and defaults", () => {

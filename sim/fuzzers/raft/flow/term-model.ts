@@ -108,7 +108,7 @@ export class TermModel {
 
   /** The log has the output's entries already. */
   check(status: RaftStatus, output: RaftOutput | null, deadline: number): void {
-    const { log, options } = this.#setting;
+    const { log } = this.#setting;
     const isNewRound = this.#isRoundDue || this.#reads.needsRound;
     if (isNewRound) this.#beginRound();
     const sends = output?.sends ?? [];
@@ -147,15 +147,17 @@ export class TermModel {
     });
     this.#checkReads(messages, output);
     this.#checkTransfer(messages, output);
-    const dueAt = Math.min(
-      this.#roundAt + options.heartbeatInterval,
-      this.#reads.deadline,
-      this.#silenceEndsAt,
-    );
-    demand(
-      deadline <= (this.#isStuck ? this.#now : dueAt),
-      "the deadline covers heartbeats, reads, silence and stalls",
-    );
+    this.#checkDeadline(deadline);
+  }
+
+  #checkDeadline(deadline: number): void {
+    const duties = {
+      "the next heartbeat": this.#roundAt + this.#setting.options.heartbeatInterval,
+      "the first timeout of a read": this.#reads.deadline,
+      "the end of its wait for a majority": this.#silenceEndsAt,
+    };
+    for (const [duty, dueAt] of Object.entries(this.#isStuck ? { "a stall": this.#now } : duties))
+      demand(deadline <= dueAt, `the deadline covers ${duty}`, { now: this.#now, dueAt, deadline });
   }
 
   get #silenceEndsAt(): number {

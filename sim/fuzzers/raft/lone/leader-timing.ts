@@ -101,19 +101,20 @@ export class LeaderTiming {
   /** A duty that the alarm does not fulfil stays due, and the run finds that it rings for ever. */
   #checkAlarm(raft: RaftStatus, deadline: number): void {
     const { now, options, peers, stuckAt } = this.#known;
-    const isSet = (dueAt: number) => deadline <= Math.max(now, Math.min(dueAt, NEVER));
+    const demandAlarm = (dueAt: number, rule: string, peer?: MemberId) => {
+      const facts = { now, dueAt, deadline, ...(peer && { peer }) };
+      demand(deadline <= Math.max(now, Math.min(dueAt, NEVER)), rule, facts);
+    };
     const { membership, commitIndex, transferTo, self } = raft;
-    demand(isSet(this.#known.lostAt(membership)), "a leader without a majority steps down in time");
+    demandAlarm(this.#known.lostAt(membership), "a leader without a majority steps down in time");
     if (transferTo === null && membership.voters.some((id) => id !== self))
-      demand(isSet(stuckAt), "a leader with a hung disk hands over in time");
+      demandAlarm(stuckAt, "a leader with a hung disk hands over in time");
     for (const [id, peer] of peers) {
-      demand(isSet(peer.heartbeatAt + options.heartbeatInterval), "heartbeats are sent in time", {
-        id,
-      });
+      demandAlarm(peer.heartbeatAt + options.heartbeatInterval, "heartbeats are sent in time", id);
       const isInformed = Math.min(peer.matchIndex, commitIndex) <= peer.toldCommit;
       peer.uninformedSince = isInformed ? NEVER : Math.min(peer.uninformedSince, now);
       const delay = options.commitNoticeDelay * (peer.isUnread ? NO_READERS_DELAY_FACTOR : 1);
-      demand(isSet(peer.uninformedSince + delay), "a peer learns of a commit in time", { id });
+      demandAlarm(peer.uninformedSince + delay, "a peer learns of a commit in time", id);
     }
   }
 

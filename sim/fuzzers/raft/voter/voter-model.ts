@@ -10,7 +10,7 @@ import type {
   RaftRestored,
 } from "../../../../src/core/raft/protocol.ts";
 import type { Raft } from "../../../../src/core/raft/raft.ts";
-import { demand, demandSame } from "../../expectations.ts";
+import { demand, demandAll, demandSame } from "../../expectations.ts";
 import type { HostLog } from "../host-log.ts";
 import { CopyModel } from "./copy-model.ts";
 import { ElectionModel } from "./election-model.ts";
@@ -152,8 +152,11 @@ export class VoterModel {
       hasDiverged: following.hasDiverged,
     });
     if (role !== "leader")
-      demand(
-        raft.isQuorumFull === false && !raft.isSilent(state.now as Instant, state.options.self),
+      demandAll(
+        {
+          callsNoQuorumFull: raft.isQuorumFull === false,
+          callsNobodySilent: !raft.isSilent(state.now as Instant, state.options.self),
+        },
         "only a leader judges its peers",
       );
     const isAsking = state.mayAskVoters && state.floor === null && leader === null;

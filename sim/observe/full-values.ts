@@ -1,10 +1,10 @@
 // Shows a value in full. The line of an event leaves out deep and empty fields, and an empty list may be
 // the very mistake.
 
-import { describeValue } from "../observe/format.ts";
+import { describeValue } from "./format.ts";
 
 const WIDTH = 130;
-const LINES_MAX = 10;
+const LINES_MAX = 25;
 const ITEMS_MAX = 12;
 const DEPTH_MAX = 9;
 
