@@ -18,7 +18,7 @@ const NEED_NO_BOUND: Record<string, string> = {
     DiskBudget.#warnedAt ManifestCopies Health.conditions Host.#limits`,
   "The one method that adds to it also cuts it to its size.": `Cache Vivaldi Member Suspicion Bounds
     Catalogue PackPlan`,
-  "It is a list from the options or the state, or a part of one.": `AntiEntropy UserMachine Bootstrap
+  "It is a list from the options or the state, or a part of one.": `AntiEntropy Bootstrap
     FirstSettings ObjectTotals ObjectUploads TopicSurvey`,
   "It is a value in a table of the state, whose limits count its items.": "SharedList",
   "It keeps one nonce for each leadership. To forget one too early would stop deletions.":

@@ -127,6 +127,14 @@ export const MACHINE_LOST =
   "the log was trimmed, and its checkpoint has no state of this program's machine: start with the " +
   "directory of a node that ran with the machine, or with an empty one in such a cluster";
 
+export function describeUnreadTopic(topic: string): string {
+  return (
+    `the checkpoint's machine has not read ${topic}, and the log cannot be applied again from its start: ` +
+    `take ${topic} out of the machine's topics, and copy its records to a new topic once all members list that one; ` +
+    "or, if the leader's machine has read it, start this member with an empty directory"
+  );
+}
+
 export function describeDivergence(leader: string, contradiction?: string): string {
   const what =
     contradiction === undefined

@@ -38,6 +38,21 @@ test("a machine that a snapshot replaces during a read gets no entry of that rea
   expect(applier.nextRead(7 as LogIndex)).toMatchObject({ from: { index: 6 }, lastIndex: 7 });
 });
 
+test("a checkpoint is refused if a topic that its machine has not read has records", () => {
+  const saved = withMachine({ topics: ["old"] }).applier.save(true) as never;
+  const opened = { checkpoint: { at: { index: 9 } }, base: { index: 5 } } as never;
+  const begin = (topics: string[]) => {
+    const { applier } = withMachine({ topics });
+    applier.learnPartitions({
+      partitionsOf: (name: string) => ({ old: [1], filled: [2, 3], empty: [2] })[name] ?? [],
+      committedRecords: (id: number) => ({ endOffset: id === 2 ? 0 : 1 }),
+    } as never);
+    return [applier.maybeBegin(opened, saved), applier.unreadTopic, applier.appliedIndex];
+  };
+  expect(begin(["old", "empty", "missing"])).toEqual([true, undefined, 9]);
+  expect(begin(["old", "filled"])).toEqual([false, "filled", 0]);
+});
+
 describe("a machine with topics", () => {
   const draft = draftIn(
     draftOf([{ value: Uint8Array.of(9) }], 5 as never),

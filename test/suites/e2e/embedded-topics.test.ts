@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
-import { connect } from "../../../src/client/client.ts";
+import { type CairnClient, connect } from "../../../src/client/client.ts";
 import { createNode, decodeBatch, type StateMachine } from "../../../src/exports/node.ts";
 import { startCluster } from "../../../src/exports/testing.ts";
 
@@ -61,6 +61,32 @@ test.each([
     expect(node.status()).toMatchObject({ recordsAppended: 3, recordsTrimmed: 0 });
   },
 );
+
+test("a topic that is added to a machine is applied from its start", async () => {
+  const dataDir = mkdtempSync(path.join(tmpdir(), "cairn-"));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
+  const run = async (topics: string[], work?: (client: CairnClient) => Promise<unknown>) => {
+    const machine = recorder(topics);
+    const options = { name: "n1", dataDir, address, peers: { n1: address }, machine };
+    const node = await createNode({ ...options, electionTimeoutMs: 200 });
+    try {
+      await work?.(node.client);
+      await node.linearizable();
+      return machine.got.map((line) => line.at(-1)).join("");
+    } finally {
+      await node.stop();
+    }
+  };
+  const fill = async (client: CairnClient) => {
+    for (const name of "abc") await client.createTopic(name);
+    for (const value of "abca") await client.topic(value).append([{ value }]);
+    await client.append([{ value: "d" }]);
+  };
+  expect(await run(["a"], fill)).toBe("aa");
+  expect(await run(["a", "b"])).toBe("aba");
+  expect(await run(["a", "b", "default"])).toBe("abad");
+});
 
 test("settings without an effect are warned of, and -1 or a huge number is unlimited", async () => {
   const cluster = await startCluster();

@@ -2,8 +2,9 @@
 // batches.
 
 import { assert, assertAtMost } from "../../base/assert.ts";
-import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { concat, type FrozenBytes, freeze, readU32, writeU32 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
+import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
 import {
   after,
   DEFAULT_PARTITION,
@@ -25,6 +26,7 @@ import {
 } from "../../entries/entry.ts";
 import { firstStepOf, recordsIn } from "../../entries/entry-records.ts";
 import { withRecords } from "../../entries/record-batch.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { IndexRange } from "../../log/archive/summary.ts";
 import type { LogOpened, LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
@@ -47,6 +49,9 @@ const AGAIN_AFTER = millis(250);
 const SAVED_VERSION = 1;
 /** The same, if the records of open transactions come in between. */
 const SAVED_WITH_HELD = 2;
+/** Precedes either form: a u32 length, and the names of the machine's topics with commas between them. */
+const SAVED_WITH_TOPICS = 3;
+const TOPICS_AT = 5;
 
 /** Called when the machine has thrown in one of its methods. */
 export type MachineFailed = (method: keyof StateMachine, error: unknown) => void;
@@ -58,6 +63,9 @@ export class Applier {
   readonly #packing: Packing | null;
   /** The partitions that the machine gets. Deleted ones stay, because it may be behind. */
   readonly #places = new Map<PartitionId, Place | undefined>();
+  #topicState: TopicState | null = null;
+  /** Set if the last checkpoint was refused, because its machine had not read this topic. */
+  unreadTopic: string | undefined;
   #held = new HeldEntries();
   #appliedIndex: LogIndex = NO_INDEX;
   /** Up to this entry it catches up with a restored checkpoint, which keeps all its records. */
@@ -84,10 +92,15 @@ export class Applier {
 
   /** Call it with a new state, and after each committed change of a topic. */
   learnPartitions(topics: TopicState): void {
+    this.#topicState = topics;
     for (const topic of this.#machine.topics ?? []) {
       for (const [partition, id] of topics.partitionsOf(topic).entries())
         this.#places.set(id, { topic, partition });
     }
+  }
+
+  get topics(): readonly string[] {
+    return this.#machine.topics ?? [DEFAULT_TOPIC];
   }
 
   /** The last applied entry; control entries count as applied. */
@@ -195,7 +208,7 @@ export class Applier {
 
   /**
    * Restores the machine from a checkpoint at `at`. False if the checkpoint was made without a
-   * machine, because the entries before it are no longer there.
+   * machine, or by one that has missed records of this one's topics.
    */
   maybeRestore(at: LogIndex, saved: FrozenBytes): boolean {
     const earlier = decodeEarlierMachine(saved);
@@ -205,6 +218,13 @@ export class Applier {
       return earlier.saved.length === 0 || this.maybeRestore(earlier.index, earlier.saved);
     }
     const [version, rest] = [saved[0], saved.subarray(1)];
+    if (version === SAVED_WITH_TOPICS) {
+      const end = TOPICS_AT + readU32(saved, 1);
+      const read = decodeUtf8(saved.subarray(TOPICS_AT, end))?.split(",") ?? [];
+      this.unreadTopic = this.topics.find((name) => !read.includes(name) && this.#hasRecords(name));
+      if (this.unreadTopic !== undefined) return false;
+      return this.maybeRestore(at, saved.subarray(end) as FrozenBytes);
+    }
     if (version !== SAVED_VERSION && version !== SAVED_WITH_HELD) return false;
     const restore = () => {
       this.#held = new HeldEntries();
@@ -215,6 +235,13 @@ export class Applier {
     this.#appliedIndex = at;
     this.#skipping = this.#isReading;
     return true;
+  }
+
+  #hasRecords(topic: string): boolean {
+    const state = this.#topicState;
+    return (
+      state?.partitionsOf(topic).some((id) => state.committedRecords(id).endOffset > 0) === true
+    );
   }
 
   /**
@@ -232,13 +259,17 @@ export class Applier {
   }
 
   /** The machine as of `appliedIndex`, for a checkpoint; null when it failed. */
-  save(): FrozenBytes | null {
+  save(withTopics = false): FrozenBytes | null {
     let saved: Uint8Array | null = null;
     const isSaved = this.#call("snapshot", () => {
       const head = this.#held.isEmpty
         ? [Uint8Array.of(SAVED_VERSION)]
         : [Uint8Array.of(SAVED_WITH_HELD), this.#held.encode()];
-      saved = concat([...head, checkBytes(this.#machine.snapshot())]);
+      saved = concat([
+        ...(withTopics ? encodeTopics(this.topics) : []),
+        ...head,
+        checkBytes(this.#machine.snapshot()),
+      ]);
     });
     return isSaved && saved !== null ? freeze(saved) : null;
   }
@@ -259,4 +290,11 @@ export class Applier {
     assertAtMost("the partitions of a machine", this.#places, live.partitionCount);
     this.#held.checkBounds((id) => this.#places.has(id));
   }
+}
+
+function encodeTopics(topics: readonly string[]): Uint8Array[] {
+  const [head, names] = [new Uint8Array(TOPICS_AT), encodeUtf8(topics.join())];
+  head[0] = SAVED_WITH_TOPICS;
+  writeU32(head, 1, names.length);
+  return [head, names];
 }

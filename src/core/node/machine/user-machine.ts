@@ -1,12 +1,12 @@
 // Connects a user's state machine with the replica: reads entries for it (applier.ts), saves it with
 // each checkpoint, and restores it from snapshots.
 
+import { MACHINE_TOPICS_LEVEL } from "../../base/features.ts";
 import type { Instant, LogIndex } from "../../base/ids.ts";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { LogOpened } from "../../log/protocol.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { NodeContext } from "../context.ts";
-import { MACHINE_LOST } from "../explanations.ts";
+import { describeUnreadTopic, MACHINE_LOST } from "../explanations.ts";
 import type { OutputDraft } from "../output.ts";
 import type { EntryRepair } from "../repair/entry-repair.ts";
 import { isDispensable } from "../replica/repairable.ts";
@@ -15,7 +15,6 @@ import { Applier, type MachineFailed } from "./applier.ts";
 
 export class UserMachine {
   readonly applier: Applier;
-  readonly #topics: readonly string[];
   readonly #replica: Replica;
   readonly #output: OutputDraft;
   readonly #lifecycle: NodeContext["lifecycle"];
@@ -24,7 +23,6 @@ export class UserMachine {
     machine: StateMachine,
     { options, replica, output, lifecycle, packing }: NodeContext,
   ) {
-    this.#topics = machine.topics ?? [DEFAULT_TOPIC];
     this.#replica = replica;
     this.#output = output;
     this.#lifecycle = lifecycle;
@@ -44,6 +42,12 @@ export class UserMachine {
     return this.applier.maybeBegin(opened, this.#replica.state.takeMachine(), this.#isUntrimmed);
   }
 
+  /** Why the machine has no state to start from. */
+  get whyLost(): string {
+    const { unreadTopic } = this.applier;
+    return unreadTopic === undefined ? MACHINE_LOST : describeUnreadTopic(unreadTopic);
+  }
+
   /** Whether the archive and the log have every record that the machine applies. */
   get #isUntrimmed(): boolean {
     const { log } = this.#replica;
@@ -53,7 +57,7 @@ export class UserMachine {
   /** A topic whose settings have changed may have been compacted before. */
   get #areTopicsWhole(): boolean {
     const { topics } = this.#replica.state;
-    return this.#topics
+    return this.applier.topics
       .flatMap((name) => topics.get(name) ?? [])
       .every((topic) => {
         const isGapless =
@@ -74,7 +78,7 @@ export class UserMachine {
     const { index } = state.committed;
     if (this.applier.maybeRestore(index, state.takeMachine())) return;
     if (this.#areTopicsWhole && this.#replica.log.hasFramesFor(index)) return;
-    this.#output.notice("error", "machine-left-behind", { index, why: MACHINE_LOST });
+    this.#output.notice("error", "machine-left-behind", { index, why: this.whyLost });
     this.applier.stop();
   }
 
@@ -86,7 +90,7 @@ export class UserMachine {
     // A checkpoint holds the state and the user's state machine as of the same entry.
     const awaits = checkpoints.awaitedIndex;
     if (awaits === applier.appliedIndex) {
-      const saved = applier.save();
+      const saved = applier.save(this.#replica.state.featureLevel >= MACHINE_TOPICS_LEVEL);
       if (saved === null) return;
       checkpoints.finish(saved);
     }
