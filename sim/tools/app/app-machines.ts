@@ -15,7 +15,7 @@ import { AppliedMachine } from "../../../src/embedded/applied-machine.ts";
 import type { OwnMachine } from "../../observe/machine-watch.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Until } from "../../scripts/waits.ts";
-import { adviceFor, findLostState, type LostState } from "./lost-state.ts";
+import { findLostState } from "./lost-state.ts";
 import { type Applied, CLOCK_ADVICE, MachineClock, sampleOf } from "./machine-clock.ts";
 
 export interface MachineOptions<M extends StateMachine = StateMachine> {
@@ -151,15 +151,10 @@ export class AppMachines implements OwnMachine<AppliedMachine> {
       this.doubts.push(
         `the state machine reads the clock, and its snapshots differ even under the same clock, so the effect cannot be checked. ${CLOCK_ADVICE}`,
       );
-    const lost = this.findLostState();
-    if (lost === null || lost.isCertain) return lost?.text ?? null;
-    this.doubts.push(
-      `the snapshot of the state machine leaves out its field \`${lost.field}\`. ${adviceFor(lost.field)}`,
-    );
-    return null;
+    return this.findLostState();
   }
 
-  findLostState(): LostState | null {
+  findLostState(): string | null {
     const { invariant, caches = [] } = this.#options;
     if (invariant !== undefined) return null;
     const log = [...this.#log.values()];
@@ -237,7 +232,7 @@ export class AppMachines implements OwnMachine<AppliedMachine> {
       `Two snapshots of the state machine differ after ${records}:`,
       known.line,
       own.line,
-      ...(lost === null ? [] : [lost.text]),
+      ...(lost === null ? [] : [lost]),
       ...(this.clock.wasRead ? [`The machine reads the clock. ${CLOCK_ADVICE}`] : []),
       "If equal states can have different snapshots, pass your own `invariant`.",
     ].join("\n");

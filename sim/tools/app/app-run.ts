@@ -129,7 +129,7 @@ export async function runApp(
     } else if (failure?.code === "threw") {
       // The program may have noticed lost state before the simulator did.
       const lost = machines?.findLostState();
-      if (lost) story.printed(lost.text);
+      if (lost) story.printed(lost);
     }
     world.observers.notify("atEnd");
     world.finish();

@@ -7,14 +7,6 @@ import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import { type Applied, type MachineClock, STEP_MS, sampleOf } from "./machine-clock.ts";
 import { type Field, fieldsOf } from "./machine-fields.ts";
 
-export interface LostState {
-  readonly field: string;
-  /** In words, with its values. */
-  readonly text: string;
-  /** False for a private field that the machine does not try to save. It may well be a cache. */
-  readonly isCertain: boolean;
-}
-
 export interface LossParts {
   make(): StateMachine;
   readonly clock: MachineClock;
@@ -36,8 +28,8 @@ const DENSE_BYTES_MAX = 64 * 1024;
 /** A small snapshot counts as this much, because it may have lost a large state. */
 const ENTRY_BYTES_MIN = 1024;
 
-/** Call it inside the run. Null if nothing is lost, or if the machine throws: the nodes report that. */
-export function findLostState(parts: LossParts): LostState | null {
+/** Describes the first lost field. Call it inside the run. Null if nothing is lost, or if the machine throws: the nodes report that. */
+export function findLostState(parts: LossParts): string | null {
   try {
     return parts.clock.run(() => replay(parts));
   } catch {
@@ -45,16 +37,11 @@ export function findLostState(parts: LossParts): LostState | null {
   }
 }
 
-function replay({ make, clock, log, caches }: LossParts): LostState | null {
+function replay({ make, clock, log, caches }: LossParts): string | null {
   const [machine, later] = [make(), clock.run(make, STEP_MS)];
   const empty = fieldsOf(machine);
-  const snapshots = new Set([sampleOf(machine.snapshot()).crc]);
-  const source = `${machine.snapshot}`;
-  const isSaved = ({ path }: Loss): boolean =>
-    (path.match(/#[\w$]+/g) ?? []).every((name) => source.includes(name));
   const isCache = (path: string): boolean =>
     caches.some((name) => path === name || path.startsWith(`${name}.`));
-  let doubtful: LostState | null = null;
   let bytes = 0;
   for (const [nth, { args, records }] of log.entries()) {
     machine.apply(...args);
@@ -63,7 +50,6 @@ function replay({ make, clock, log, caches }: LossParts): LostState | null {
     if (bytes > DENSE_BYTES_MAX && !isRare) continue;
     const snapshot = freeze(new Uint8Array(machine.snapshot()));
     bytes += Math.max(snapshot.length, ENTRY_BYTES_MIN);
-    snapshots.add(sampleOf(snapshot).crc);
     const copy = make();
     copy.restore(snapshot);
     // `snapshot` may change a machine, as when it keeps its result.
@@ -76,30 +62,19 @@ function replay({ make, clock, log, caches }: LossParts): LostState | null {
       // What the records do not determine is a measurement, such as the time of the last call.
       laterFields ??= fieldsOf(later);
       if (laterFields.get(path)?.text !== kept.text) continue;
-      const loss = { path, records, kept, restored, snapshot };
-      if (isSaved(loss)) return describe(loss, true);
-      doubtful ??= describe(loss, false);
+      return describe({ path, records, kept, restored, snapshot });
     }
   }
-  // A snapshot that never changes saves nothing.
-  return doubtful && { ...doubtful, isCertain: snapshots.size === 1 };
+  return null;
 }
 
-function describe(
-  { path, records, kept, restored, snapshot }: Loss,
-  isCertain: boolean,
-): LostState {
-  const text = [
+function describe({ path, records, kept, restored, snapshot }: Loss): string {
+  const [outermost] = path.split(".");
+  return [
     `The snapshot of the state machine loses its field \`${path}\`. After ${records}:`,
     `  never restored: ${kept.show()}`,
     `  restored: ${restored?.show() ?? "nothing"}`,
     `  the snapshot: ${sampleOf(snapshot).excerpt}`,
-    adviceFor(path),
+    `Save and restore that field. If it is only a cache, pass { caches: ["${outermost}"] }.`,
   ].join("\n");
-  return { field: path, text, isCertain };
-}
-
-export function adviceFor(path: string): string {
-  const [outermost] = path.split(".");
-  return `Save and restore that field. If it is only a cache, pass { caches: ["${outermost}"] }.`;
 }

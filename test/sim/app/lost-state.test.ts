@@ -133,7 +133,7 @@ test("a private field fails if it is meant to be saved, or if nothing is saved",
   await expect(run(() => Object.assign(new Hidden(), nothing))).rejects.toThrow("`#owners`");
 });
 
-test("another private field may be a cache, and causes a warning unless it is declared", async () => {
+test("another private field fails too, unless it is declared as a cache", async () => {
   const warnings = watchWarnings();
   class Remembering extends Locks {
     #recent: number[] = [];
@@ -145,6 +145,5 @@ test("another private field may be a cache, and causes a warning unless it is de
   }
   await run(() => new Remembering(), { caches: ["#recent"] });
   expect(warnings()).toBe("");
-  await run(() => new Remembering());
-  expect(warnings()).toContain("leaves out its field `#recent`");
+  await expect(run(() => new Remembering())).rejects.toThrow('{ caches: ["#recent"] }');
 });
