@@ -7,10 +7,10 @@ import type {
   RecordDetails,
   RecordPage,
   RecordQuery,
-  ResetPlan,
   TopicDetails,
 } from "../../src/console/view/model.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
+import type { ResetPlan } from "../../src/terminal/effects/reset-plan.ts";
 
 let cluster: TestCluster;
 let server: ConsoleServer;

@@ -1,5 +1,7 @@
 // What the console's page asks its server, and the answers. Types only.
 
+import type { ResetPlan } from "../../terminal/effects/reset-plan.ts";
+
 /** Pairs of a time in seconds since 1970 and a value. */
 export type Series = readonly (readonly [number, number])[];
 
@@ -232,21 +234,6 @@ export interface GroupReset {
   readonly partition?: number | undefined;
   /** "begin", "end", an offset or a time. */
   readonly to: string;
-}
-
-/** What a reset would do. The page sends it back to have exactly that done. */
-export interface ResetPlan {
-  readonly group: string;
-  readonly topic: string;
-  readonly topicId: number;
-  /** `from` is null if the group has committed nothing in that partition. */
-  readonly moves: readonly {
-    readonly partition: number;
-    readonly from: number | null;
-    readonly to: number;
-  }[];
-  /** How many records it skips and repeats. */
-  readonly effect: string;
 }
 
 export interface Replay {

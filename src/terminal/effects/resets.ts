@@ -8,20 +8,7 @@ import { findGroup, offsetsIn } from "../../client/groups/remote-group.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Place } from "../notation/place.ts";
 import { grouped } from "../terminal.ts";
-
-export interface ResetPlan {
-  readonly group: string;
-  readonly topic: string;
-  readonly topicId: number;
-  /** `from` is null if the group has committed nothing in that partition. */
-  readonly moves: readonly {
-    readonly partition: number;
-    readonly from: number | null;
-    readonly to: number;
-  }[];
-  /** Such as "skips up to 12 records". */
-  readonly effect: string;
-}
+import type { ResetPlan } from "./reset-plan.ts";
 
 /** The clock that gave a time may be ahead by so much. */
 const CLOCK_SLACK_MS = 60_000;
