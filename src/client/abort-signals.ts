@@ -113,7 +113,7 @@ export async function within<Result>(
 }
 
 /** Ctrl-C reaches every process of the terminal, and npm then passes its own signal on as well. */
-const SAME_SIGNAL_MS = 1000;
+export const SAME_SIGNAL_MS = 1000;
 
 /**
  * Returns a controller that is also aborted with `given`, and by these signals of the process. A
@@ -141,7 +141,7 @@ export function stopperOf(
 }
 
 /** Adds a listener, and returns the function that removes it. */
-function onProcessSignal(name: string, listener: () => void): () => void {
+export function onProcessSignal(name: string, listener: () => void): () => void {
   // Node.js takes more than ten listeners for a leak, but a program may have any number of workers.
   const allow = (more: number) => {
     const most = process.getMaxListeners();
@@ -150,6 +150,7 @@ function onProcessSignal(name: string, listener: () => void): () => void {
   allow(1);
   process.on(name, listener);
   return () => {
+    if (!process.listeners(name as NodeJS.Signals).includes(listener)) return;
     process.off(name, listener);
     allow(-1);
   };

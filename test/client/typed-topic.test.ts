@@ -269,15 +269,37 @@ test("a handler continues the trace that has appended its record", async () => {
   });
 });
 
-test("SIGTERM ends a process within its batch, even if the handler never yields", async () => {
+test.each([
+  ["stopOn", '{ stopOn: ["SIGTERM"] }', [0, null]],
+  ["no option", "{}", [null, "SIGTERM"]],
+])(
+  "with %s, SIGTERM ends a process within its batch, even if the handler never yields",
+  async (group, options, end) => {
+    await client.topic("busy").append(Array.from({ length: 500 }, () => ({ value: "x" })));
+    const { ended, handled } = await terminate(group, options);
+    expect(ended).toEqual(end);
+    expect(handled).toBeLessThan(500);
+    expect(await client.group(group).committed("busy")).toEqual([handled]);
+    expect((await client.group(group).describe()).members).toEqual([]);
+  },
+);
+
+test("a program's own listener decides what SIGTERM does, and sees no other", async () => {
   await client.topic("busy").append(Array.from({ length: 500 }, () => ({ value: "x" })));
+  const own = `process.on("SIGTERM", () => process.exit(6 + process.listenerCount("SIGTERM")));`;
+  expect((await terminate("listening", "{}", own)).ended).toEqual([7, null]);
+});
+
+/** Runs a worker in a process, and sends that SIGTERM after its first record. */
+async function terminate(group: string, options: string, prelude = "") {
   const program = `
     import { connect } from "cairnlog/client";
+    ${prelude}
     const client = connect({ addresses: ${JSON.stringify(cluster.addresses)} });
-    await client.group("signals").work("busy", () => {
+    await client.group("${group}").work("busy", () => {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
       process.stdout.write(".");
-    }, { stopOn: ["SIGTERM"] });
+    }, ${options});
     client.close();`;
   const child = spawn(process.execPath, ["--input-type=module", "-e", program]);
   let handled = 0;
@@ -286,7 +308,6 @@ test("SIGTERM ends a process within its batch, even if the handler never yields"
     .on("data", (dots) => {
       handled += dots.length;
     });
-  expect(await once(child, "close")).toEqual([0, null]);
-  expect(handled).toBeLessThan(500);
-  expect(await client.group("signals").committed("busy")).toEqual([handled]);
-});
+  const ended = await once(child, "close");
+  return { ended, handled };
+}

@@ -21,6 +21,7 @@ import { emitProcessWarning } from "../process-warning.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type TopicRecord, unknownPartition } from "../topics.ts";
 import { type TypedRecord, TypedTopic } from "../typed-topic.ts";
+import { stopBeforeExit } from "../workers/exit-signals.ts";
 import { conflictsOf, warnOfConflict } from "../workers/option-conflicts.ts";
 import { RetryTopics } from "../workers/retry-topics.ts";
 import { Worker } from "../workers/worker.ts";
@@ -212,9 +213,12 @@ export class ConsumerGroup {
       join(added, null);
     });
     void counter?.watch(signal);
-    await Promise.allSettled([ended]);
-    await Promise.all([retries?.close(names), counter?.close()]);
-    await ended;
+    const closed = Promise.allSettled([ended])
+      .then(() => Promise.all([retries?.close(names), counter?.close()]))
+      .then(() => ended);
+    // Simulated processes share their modules.
+    const isUnattended = !options.signal && !options.stopOn && !client.time.isSimulated;
+    await (isUnattended ? stopBeforeExit(stop, closed) : closed);
   }
 
   /** A group waits for topics that do not exist yet, which may be a typing error. */

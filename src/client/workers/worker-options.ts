@@ -104,7 +104,8 @@ export interface WorkOptions extends ConsumeOptions {
   readonly onState?: (state: WorkerState, error: unknown) => void;
   /**
    * Signals of the process that stop the worker, as aborting `signal` does: any of SIGTERM, SIGINT,
-   * SIGHUP, SIGQUIT and SIGUSR2. Default: none.
+   * SIGHUP, SIGQUIT and SIGUSR2. Without this and `signal`, a SIGTERM, SIGINT or SIGUSR2 that the
+   * program does not handle first stops the worker, and then ends the process.
    */
   readonly stopOn?: readonly (typeof STOP_SIGNALS)[number][];
 }
