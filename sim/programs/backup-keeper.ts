@@ -31,7 +31,7 @@ export async function keepBackup(
     const topic = client.topic(name);
     const empty = async (): Promise<unknown> => topic.trim(await topic.checkTail());
     await outcomeOf(prng.chance(1, 2) ? client.deleteTopic(name) : empty());
-    client.close();
+    client.destroy();
     await healed;
     const lost = needed.find((object) => stage.store?.objects.has(object) !== true);
     if (lost === undefined) return;

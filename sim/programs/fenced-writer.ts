@@ -45,7 +45,7 @@ export class FencedWriter {
     await this.#checkTopic(writer);
     await this.#checkTransactions(writer);
     if (this.#committed !== null && !this.#hasGivenUp) await this.#moveCursor(writer, null);
-    for (const client of [writer, zombie]) client.close();
+    for (const client of [writer, zombie]) client.destroy();
   }
 
   async #takeOver(client: CairnClient): Promise<void> {

@@ -49,7 +49,7 @@ export class Producer {
       }
     });
     this.#checkOrder((await Promise.all(appends)).filter((result) => result !== null));
-    this.#client.close();
+    this.#client.destroy();
   }
 
   async #append(): Promise<PartitionAppend | null> {

@@ -45,5 +45,5 @@ export async function read(
     if (!(outcome instanceof CairnError) || outcome.code === "unknown-topic") break;
     await sleep(100);
   }
-  client.close();
+  client.destroy();
 }

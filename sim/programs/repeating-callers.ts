@@ -44,7 +44,7 @@ export class RepeatingCallers {
       await Promise.all(this.#requests.map((request) => this.#call(request)));
       await this.#appendNew();
     }
-    for (const client of this.#clients) client.close();
+    for (const client of this.#clients) client.destroy();
   }
 
   /** False if the faults end first. A cluster with old data must finish its upgrade for it. */

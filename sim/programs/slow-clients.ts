@@ -34,6 +34,6 @@ export function holdMemory(
     await sleep(holdMs / 2);
     leaving.abort(null);
     await Promise.all([held, reading]);
-    client.close();
+    client.destroy();
   });
 }

@@ -73,10 +73,10 @@ export class Tables {
       for (const each of [near, far, await this.#load(client, "last")]) await this.#catchUp(each);
       this.#isOver = true;
       await Promise.all(looks);
-      distant.close();
+      distant.destroy();
       this.#check();
     }
-    client.close();
+    client.destroy();
   }
 
   async #step(client: CairnClient, near: Watched): Promise<void> {

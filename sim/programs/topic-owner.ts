@@ -62,10 +62,10 @@ export class TopicOwner {
       looks.push(this.#look(second));
       if (this.#isRaised !== wasRaised) looks.push(this.#append(second, this.#planned.bytes));
     });
-    owner.close();
+    owner.destroy();
     await Promise.all([healed, ...looks]);
     if (isCreated) await this.#comeBack(second);
-    second.close();
+    second.destroy();
   }
 
   /** False if the faults end first. A cluster that has lost a member early may never have topics. */

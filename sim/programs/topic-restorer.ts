@@ -86,7 +86,7 @@ class Restore {
     this.#isOver = true;
     await watching;
     while (!(await this.#read(client))) await sleep(PAUSE_MS);
-    client.close();
+    client.destroy();
   }
 
   /** One run of the command. True if it has finished the topic. */
@@ -108,7 +108,7 @@ class Restore {
       return true;
     };
     const outcome = await outcomeOf(copy());
-    client.close();
+    client.destroy();
     return outcome === true;
   }
 

@@ -125,7 +125,7 @@ export class Visitors {
     const reset = { "offsets-expiry-ms": null, "idle-grace-ms": null, "producers-max": null };
     while ((await outcomeOf(client.changeSettings(reset))) instanceof CairnError)
       await sleep(RETRY_MS);
-    client.close();
+    client.destroy();
   }
 
   /** Returns Kafka's error code. */
@@ -189,7 +189,7 @@ export class Visitors {
     const outcome = await outcomeOf(client.topic(this.#topic).append(send.records));
     if (outcome instanceof CairnError) send.failed(outcome.isOutcomeUnknown ? "unknown" : "fail");
     else send.acknowledged(outcome[0].offset, outcome[0].partition);
-    client.close();
+    client.destroy();
   }
 
   #newSend(partition: number | null): Send {

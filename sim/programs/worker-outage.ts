@@ -57,7 +57,7 @@ export class WorkerOutage {
       };
       await Promise.all([outcomeOf(worker), operate()]);
     }
-    client.close();
+    client.destroy();
   }
 
   async #append(client: CairnClient, kind: string, count: number): Promise<void> {

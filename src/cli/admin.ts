@@ -2,6 +2,7 @@
 
 import { splitAddress } from "../agent/config/member-names.ts";
 import { type CairnClient, CairnError, type MembershipChange } from "../client/client.ts";
+import { helpersOf } from "../client/groups/group-helpers.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictTrim } from "../terminal/effects/deletions.ts";
@@ -164,10 +165,19 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   const { topic, partition } = placeFlagsOf(flags);
   const place = partition === undefined ? {} : { partition };
   const startOffset = await withClient(target, {}, async (client) => {
-    await warnAndAsk(await predictTrim(client, topic ?? DEFAULT_TOPIC, partition, offset), flags);
+    const effects = await predictTrim(client, topic ?? DEFAULT_TOPIC, partition, offset);
+    if (topic !== undefined && effects.length > 0) {
+      const trim = { partition: partition ?? 0, before: offset };
+      // A cluster that cannot count waiting records may need the trim most.
+      effects.push(
+        ...(await helpersOf(client)
+          .predictRemoval({ topic, trim })
+          .catch(() => [])),
+      );
+    }
+    await warnAndAsk(effects, flags);
     if (topic === undefined) return client.trim(offset);
-    await printEffects(client);
-    const start = await client.topic(topic).trim(offset, place);
+    const start = await client.topic(topic).trim(offset, { ...place, force: true });
     await printEffects(client, (helpers) => helpers.describeRetriesOf(topic));
     return start;
   });

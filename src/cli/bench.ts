@@ -5,9 +5,10 @@ import { randomBytes } from "node:crypto";
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import { stopperOf, within } from "../client/abort-signals.ts";
 import { type CairnClient, CairnError } from "../client/client.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Output, Progress, paint, Rate } from "../terminal/terminal.ts";
-import { connectTo, describeCairnError, findTarget, type Target, withClient } from "./connect.ts";
+import { connectTo, describeCairnError, findTarget } from "./connect.ts";
 import type { ClusterFlags } from "./hints.ts";
 
 export interface BenchFlags extends ClusterFlags {
@@ -19,7 +20,6 @@ export interface BenchFlags extends ClusterFlags {
 export interface BenchAppendFlags extends BenchFlags {
   readonly size: string;
   readonly batch: string;
-  readonly yes?: boolean;
 }
 
 const SECONDS_MAX = 3_600;
@@ -29,11 +29,16 @@ const BATCH_MAX = 10_000;
 /** The size limit of one append, so that every cluster accepts it. */
 const APPEND_BYTES_MAX = 1024 * 1024;
 const PROGRESS_EVERY_MS = 200;
+/** Empties the benchmark's topic if the command is killed. */
+const OWN_RETENTION_MS = 3_600_000;
+/** What `bench read` appends if there is nothing to read. */
+const FILL = { appends: 32, batch: 2048, size: 256 } as const;
 
 /** What was done, and the latency of each operation. */
 interface Load {
   records: number;
   bytes: number;
+  seconds: number;
   readonly micros: RecordableHistogram;
 }
 
@@ -50,38 +55,50 @@ export async function runBenchAppend(flags: BenchAppendFlags): Promise<void> {
     const most = `an append has ${grouped(APPEND_BYTES_MAX)} bytes at most`;
     throw new CommandError(`--size, --batch: ${batch} x ${size} bytes: ${most}`, EXIT.usage);
   }
-  await run("append", flags, async (target, clients, span) => {
-    await checkMayAppend(target, flags.yes === true);
-    // Random values can be sent again and again, because the log does not compress them.
-    const records = Array.from({ length: batch }, () => ({ value: randomBytes(size) }));
-    return underLoad(clients, span, async (client, load) => {
-      const begun = performance.now();
-      await client.append(records);
-      load.micros.record(microsSince(begun));
-      load.records += batch;
-      load.bytes += batch * size;
-    });
+  await run("append", flags, (clients, span) => {
+    const records = randomRecords(batch, size);
+    return withOwnTopic(clients, (topic) =>
+      underLoad(clients, span, async (client, load) => {
+        const begun = performance.now();
+        await client.topic(topic).append(records);
+        load.micros.record(microsSince(begun));
+        load.records += batch;
+        load.bytes += batch * size;
+      }),
+    );
   });
 }
 
-/** Each client reads the whole log repeatedly. The latency is the time to the first record. */
+/** Each client reads a whole topic repeatedly. The latency is the time to the first record. */
 export async function runBenchRead(flags: BenchFlags): Promise<void> {
-  await run("read", flags, async (target, clients, span) => {
-    const { startOffset: from, endOffset } = await withClient(target, {}, (one) => one.status());
-    if (from === endOffset) throw new CommandError("the topic default has no records to read");
-    return underLoad(clients, span, async (client, load, signal) => {
-      let begun: number | null = performance.now();
-      for await (const { value } of client.read({ from, signal })) {
-        if (begun !== null) load.micros.record(microsSince(begun));
-        begun = null;
-        load.records++;
-        load.bytes += value.length;
-      }
+  await run("read", flags, async (clients, span) => {
+    const measure = (topic: string): Promise<Load> =>
+      underLoad(clients, span, async (client, load, signal) => {
+        let begun: number | null = performance.now();
+        for await (const { value } of client.topic(topic).read({ signal })) {
+          if (begun !== null) load.micros.record(microsSince(begun));
+          begun = null;
+          load.records++;
+          load.bytes += value.length;
+        }
+      });
+    const first = clients[0] as CairnClient;
+    const { startOffset, endOffset } = await first.status();
+    if (startOffset < endOffset) return measure(DEFAULT_TOPIC);
+    return withOwnTopic(clients, async (topic) => {
+      const records = randomRecords(FILL.batch, FILL.size);
+      for (let done = 0; done < FILL.appends; done++) await first.topic(topic).append(records);
+      return measure(topic);
     });
   });
 }
 
-type Bench = (target: Target, clients: readonly CairnClient[], span: Span) => Promise<Load>;
+/** Random values can be sent again and again, because the log does not compress them. */
+function randomRecords(count: number, size: number): { value: Buffer }[] {
+  return Array.from({ length: count }, () => ({ value: randomBytes(size) }));
+}
+
+type Bench = (clients: readonly CairnClient[], span: Span) => Promise<Load>;
 
 async function run(what: "append" | "read", flags: BenchFlags, bench: Bench): Promise<void> {
   const seconds = bounded("--seconds", flags.seconds, 1, SECONDS_MAX);
@@ -93,24 +110,33 @@ async function run(what: "append" | "read", flags: BenchFlags, bench: Bench): Pr
     // Connects and finds the leader before the measurement starts.
     const { signal } = interrupted;
     await Promise.all(clients.map((client) => client.checkTail({ signal })));
-    const rate = new Rate();
-    const load = await bench(target, clients, { seconds, signal });
-    await print(what, factsOf(what, load, rate.seconds, clients), flags.json === true);
+    const load = await bench(clients, { seconds, signal });
+    await print(what, factsOf(what, load, clients), flags.json === true);
   } catch (error) {
     if (interrupted.signal.aborted) throw new CommandError("interrupted", EXIT.interrupted);
     throw error instanceof CairnError ? describeCairnError(error, target) : error;
   } finally {
-    for (const client of clients) client.close();
+    for (const client of clients) client.destroy();
   }
   if (interrupted.signal.aborted) process.exitCode = EXIT.interrupted;
 }
 
-/** Asks for --yes before it appends to a log that already has records: the new ones stay there. */
-async function checkMayAppend(target: Target, isAgreed: boolean): Promise<void> {
-  const end = await withClient(target, {}, (client) => client.checkTail());
-  if (end === 0 || isAgreed) return;
-  const holds = `the log holds ${grouped(end)} records, and the benchmark's records would stay in it`;
-  throw new CommandError(`${holds}; use --yes to append anyway`, EXIT.usage);
+/** Runs `work` with a new topic, and deletes that afterwards. */
+async function withOwnTopic(
+  clients: readonly CairnClient[],
+  work: (topic: string) => Promise<Load>,
+): Promise<Load> {
+  const [first, topic] = [
+    clients[0] as CairnClient,
+    `cairn-bench-${randomBytes(4).toString("hex")}`,
+  ];
+  const settings = { cleanup: "delete", retentionMs: OWN_RETENTION_MS, offload: false } as const;
+  await first.createTopic(topic, { partitions: 1, settings });
+  try {
+    return await work(topic);
+  } finally {
+    await first.deleteTopic(topic);
+  }
 }
 
 /** Every client repeats `step` until the time is over. The first error ends the measurement. */
@@ -119,7 +145,7 @@ async function underLoad(
   { seconds, signal: interrupted }: Span,
   step: (client: CairnClient, load: Load, signal: AbortSignal) => Promise<void>,
 ): Promise<Load> {
-  const load: Load = { records: 0, bytes: 0, micros: createHistogram() };
+  const load: Load = { records: 0, bytes: 0, seconds: 0, micros: createHistogram() };
   const progress = new Progress("bench", seconds);
   const rate = new Rate();
   let failure: unknown = null;
@@ -145,15 +171,14 @@ async function underLoad(
     progress.stop();
   }
   if (failure !== null) throw failure;
-  return load;
+  return { ...load, seconds: rate.seconds };
 }
 
 const PERCENTILES = [50, 90, 99, 99.9] as const;
 
 function factsOf(
   what: "append" | "read",
-  { records, bytes, micros }: Load,
-  seconds: number,
+  { records, bytes, seconds, micros }: Load,
   clients: readonly CairnClient[],
 ) {
   const msAt = (percentile: number) => Math.round(micros.percentile(percentile)) / 1000;

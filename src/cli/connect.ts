@@ -124,7 +124,7 @@ export async function withClient<Result>(
   } catch (error) {
     throw error instanceof CairnError ? describeCairnError(error, target) : error;
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

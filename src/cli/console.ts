@@ -20,6 +20,12 @@ export async function runConsole(flags: ConsoleFlags): Promise<void> {
     throw new CommandError(`--port: expected 0 to 65535, got "${port}"`, EXIT.usage);
   }
   const target = findTarget(flags);
+  if (!isLoopback(host) && target.credentials !== undefined) {
+    const why =
+      "the console has no TLS, so the network could read your records and use your rights";
+    const remedy = "run `cairn console` on your own machine, or forward its port with `ssh -L`";
+    throw new CommandError(`--host: ${why}; ${remedy}`, EXIT.usage);
+  }
   // A wrong address or certificate is reported here, where it can be corrected.
   await withClient(target, { timeoutMs: 5000 }, (client) => client.servers());
   const { url, close } = await serveConsole(target, Number(port), [], host).catch(

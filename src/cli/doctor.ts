@@ -174,7 +174,7 @@ async function ofGroups(
       ? skipGroups(error.message)
       : [findingOf("groups-not-examined", [], error.message)];
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

@@ -58,7 +58,7 @@ export async function runGroupRemoval(
     helpersOf(client).warn = () => undefined;
     // The cluster refuses this if a member has joined meanwhile.
     if (hasGroup) await client.group(name).delete();
-    for (const topic of topics) await client.deleteTopic(topic.name);
+    for (const topic of topics) await client.deleteTopic(topic.name, { force: true });
     for (const counter of counters) await client.group(counter).delete();
     return { deleted: name, topics: topics.map((topic) => topic.name), groups: counters };
   });

@@ -42,6 +42,8 @@ export interface ResetFlags extends OutputFlags, ConfirmFlags, PlaceFlags {
 export async function runGroupReset(name: string, flags: ResetFlags): Promise<void> {
   const { topic } = flags;
   if (topic === undefined) throw new CommandError("name a topic with --topic", EXIT.usage);
+  if (flags.to === undefined)
+    throw new CommandError("name a place with --to, such as begin, end or 1h", EXIT.usage);
   const place = placeOf(flags.to, Date.now(), "--to");
   const { partition } = placeFlagsOf(flags);
   const where = partition === undefined ? topic : `${topic}/${partition}`;

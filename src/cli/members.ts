@@ -62,7 +62,7 @@ async function ask(target: Target, address: string): Promise<Answer> {
     if (error instanceof CairnError) return { address, servers: error, status: null, ms: ms() };
     throw error;
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

@@ -52,7 +52,7 @@ export async function askMember(
     if (error instanceof CairnError) return { address, status: error };
     throw error;
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

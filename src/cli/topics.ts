@@ -1,6 +1,6 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
-import type { TopicDescription } from "../client/client.ts";
+import type { TopicDescription, TopicOptions } from "../client/client.ts";
 import { COMPRESSION_NAME, isUnfinished, kafkaNamesIn, UNLIMITED } from "../core/entries/topics.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
@@ -81,12 +81,27 @@ export async function runTopicConfigure(
   }
   const topic = await withClient(findTarget(flags), {}, async (client) => {
     // Scripts that set up new topics need no --yes, because nothing can be lost.
-    if (offsetsIn(await client.describeTopic(name)) > 0)
-      await warnAndAsk(await predictConfiguring(client, name, options.settings), flags);
+    const before = await client.describeTopic(name);
+    if (offsetsIn(before) > 0) {
+      const deletions = await predictConfiguring(client, name, options.settings);
+      await warnAndAsk([...deletions, ...predictGrowth(before, options)], flags);
+    }
     await client.configureTopic(name, options);
     return client.describeTopic(name);
   });
   await printResult(flags, topic, drawTopic(topic));
+}
+
+/** Returns the harm of more partitions for a topic with records. The cluster refuses them if it is compacted. */
+function predictGrowth(
+  topic: TopicDescription,
+  { partitions = 0, settings }: TopicOptions,
+): string[] {
+  const { cleanup } = { ...topic.settings, ...settings };
+  if (partitions <= topic.partitions.length || cleanup !== "delete") return [];
+  return [
+    `keys of ${topic.name} move to other partitions, so a key's new records can be read before its old ones; partitions cannot be removed again`,
+  ];
 }
 
 export interface DeleteFlags extends OutputFlags, ConfirmFlags {}
@@ -99,7 +114,7 @@ export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<
     await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
     if ((await client.describeTopic(name, { unfinished: true })).id !== topic.id)
       throw new CommandError(`${name} was replaced by a new topic meanwhile; nothing was deleted`);
-    await client.deleteTopic(name);
+    await client.deleteTopic(name, { force: true });
     await printResult(flags, { deleted: name }, `the topic ${name} was deleted`);
   });
 }

@@ -61,6 +61,7 @@ export type {
   CreateTopicOptions,
   DescribeOptions,
   PartitionOptions,
+  RemovalOptions,
   Topic,
   TopicOptions,
   TopicReadOptions,

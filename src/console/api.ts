@@ -175,7 +175,7 @@ function changesOf(client: CairnClient) {
     },
     async deleteTopic(topic) {
       await checkSame(topic);
-      await client.deleteTopic(topic.name);
+      await client.deleteTopic(topic.name, { force: true });
     },
     async append({ topic, partition, key, value, headers }) {
       const content = value === null ? { value: "", isNull: true } : { value };

@@ -78,7 +78,7 @@ export class Monitor {
   }
 
   close(): void {
-    this.client.close();
+    this.client.destroy();
     for (const channel of this.#channels.values()) channel.close();
   }
 

@@ -131,7 +131,7 @@ export class EmbeddedNode<M extends StateMachine | undefined = StateMachine | un
 
   async #closeDoors(graceMs: number): Promise<void> {
     this.#isEnding = true;
-    this.client.close();
+    this.client.destroy();
     await this.#parts.closeDoors(graceMs);
   }
 }

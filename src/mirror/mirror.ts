@@ -70,8 +70,8 @@ export class Mirror {
     const target = new Side("target", this.#connect("target"));
     const close = () => {
       for (const job of this.#jobs.values()) cancel(job);
-      source.client.close();
-      target.client.close();
+      source.client.destroy();
+      target.client.destroy();
     };
     const forget = onAbort(signal, close);
     const allEnded = () => Promise.all([...this.#jobs.values()].map(({ ended }) => ended));

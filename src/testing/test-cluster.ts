@@ -167,7 +167,7 @@ export class TestCluster {
   stop(): Promise<void> {
     this.#isStopped = true;
     this.#stopWatching();
-    this.client.close();
+    this.client.destroy();
     for (const proxy of this.#proxies.splice(0)) proxy.close();
     return this.#inTurn(async () => {
       await Promise.all(this.names.map((name) => this.#kill(name)));

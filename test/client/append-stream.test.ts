@@ -183,6 +183,6 @@ test("closing the client ends an append that waits on the stream", async () => {
   servers.cluster.nodes[0]?.mishaps.push("lose-answer");
   const waiting = errorOf(append(client));
   await new Promise((resolve) => setImmediate(resolve));
-  client.close();
+  client.destroy();
   expect((await waiting).code).toBe("closed");
 });

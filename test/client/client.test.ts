@@ -28,7 +28,7 @@ beforeEach(() => {
 });
 
 afterEach(async () => {
-  for (const client of clients) client.close();
+  for (const client of clients) client.destroy();
   await Promise.all(servers.map((server) => server.stop()));
 });
 
@@ -423,7 +423,7 @@ describe("an append", () => {
     const client = clientOf({ batchRecordsMax: 1 });
     const [first, second] = [client.append(values("a")), client.append(values("b"))];
     await until(() => cluster.endOffset === 1);
-    client.close();
+    client.destroy();
     const errors = [await errorOf(first), await errorOf(second)];
     expect(errors.map(({ code }) => code)).toEqual(["closed", "closed"]);
     expect(errors.map(({ isOutcomeUnknown }) => isOutcomeUnknown)).toEqual([true, false]);

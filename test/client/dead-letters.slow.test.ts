@@ -251,8 +251,8 @@ test.each([-1, 100])(
     await expect(client.replayDeadLetters(dead, ALL)).rejects.toThrow(
       "copied from another cluster",
     );
-    await client.topic(dead).trim(1, { partition: 0 });
-    await client.deleteTopic(progress);
+    await client.topic(dead).trim(1, { partition: 0, force: true });
+    await client.deleteTopic(progress, { force: true });
     await client.replayDeadLetters(dead, ALL);
     expect(await values(jobs)).toEqual(["1"]);
   },
@@ -318,7 +318,7 @@ test.each(["before", "after"])(
 
 test("a replay says once that waiting letters were deleted", async () => {
   await bury(letter(0), letter(1));
-  await client.topic(dead).trim(2, { partition: 0 });
+  await client.topic(dead).trim(2, { partition: 0, force: true });
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   await client.replayDeadLetters(dead, ALL);
   await client.replayDeadLetters(dead, ALL);

@@ -102,7 +102,7 @@ describe("every call", () => {
     const client = servers.client({ addresses, timeoutMs: 3_600_000, attemptTimeoutMs: 3_600_000 });
     const ended = Promise.all(callAll(client));
     await new Promise((resolve) => setImmediate(resolve));
-    client.close();
+    client.destroy();
     expect(codes(await ended)).toEqual(all("closed"));
     expect(codes(await Promise.all(callAll(client)))).toEqual(all("closed"));
   });
@@ -114,7 +114,7 @@ describe("every call", () => {
     server.node.offer = () => true;
     const ended = Promise.all(callAll(client));
     await until(() => server.service.inFlight > 5);
-    client.close();
+    client.destroy();
     const unexpected = (await ended).filter(({ code }) => code !== "closed");
     // Refused by the test's node, which has no gossip.
     expect(unexpected.filter(({ code }) => code === "cancelled" || code === "unreachable")).toEqual(
@@ -146,7 +146,7 @@ describe("every call", () => {
         return `${name}: ${code} ${isOutcomeUnknown}`;
       });
       await until(() => server.service.inFlight >= CHANGES.length);
-      if (how === "closed") client.close();
+      if (how === "closed") client.destroy();
       else over.abort();
       expect(await Promise.all(ended)).toEqual(CHANGES.map((name) => `${name}: ${how} true`));
     },
@@ -176,7 +176,7 @@ describe("every call", () => {
 
   test("names the line of the caller in the stack of its error", async () => {
     const client = servers.client({ addresses });
-    client.close();
+    client.destroy();
     const ended = await Promise.all(callAll(client));
     const silentAbout = ended.filter(({ stack }) => !stack.includes("every-call.test.ts"));
     expect(silentAbout.map(({ name }) => name)).toEqual([]);

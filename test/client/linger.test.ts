@@ -16,7 +16,7 @@ let pauses: number[] = [];
 
 afterEach(async () => {
   pauses = [];
-  for (const client of clients.splice(0)) client.close();
+  for (const client of clients.splice(0)) client.destroy();
   await Promise.all(servers.splice(0).map((server) => server.stop()));
 });
 
@@ -73,7 +73,7 @@ describe("a client", () => {
     expect(one.counts).toMatchObject({ batches: 2, records: 3 });
     const cut = one.append(values("d")).catch((error: unknown) => error);
     await new Promise((resolve) => setImmediate(resolve));
-    one.close();
+    one.destroy();
     const error = await cut;
     expect(error).toBeInstanceOf(CairnError);
     expect((error as CairnError).code).toBe("closed");

@@ -116,7 +116,7 @@ test("given addresses stay in use when members have unreachable ones", async () 
   await Promise.all(started.map((server) => server.stop()));
 });
 
-test("a client that is closed while it connects does not keep the process running", async () => {
+test("a client that is destroyed while it connects does not keep the process running", async () => {
   // Takes connections, and never says a word.
   const silent = createServer(() => undefined);
   await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
@@ -125,7 +125,7 @@ test("a client that is closed while it connects does not keep the process runnin
     import { connect } from "cairnlog/client";
     const client = connect({ addresses: ["127.0.0.1:${port}"], timeoutMs: 60_000 });
     client.append([{ value: "a" }]).catch(({ code }) => console.log(code));
-    setTimeout(() => client.close(), 100);`;
+    setTimeout(() => client.destroy(), 100);`;
   const child = spawn(process.execPath, ["--input-type=module", "-e", script]);
   let said = "";
   child.stdout.on("data", (text) => {

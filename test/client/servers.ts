@@ -23,7 +23,7 @@ export class Servers {
       this.#clients = [];
     });
     afterEach(async () => {
-      for (const client of this.#clients) client.close();
+      for (const client of this.#clients) client.destroy();
       await Promise.all(this.#servers.map((server) => server.stop()));
     });
   }

@@ -478,7 +478,7 @@ test("finished retries may be trimmed before they are copied", async () => {
   await create(retries, "a");
   await runTopics("*");
   await put(retries, "b", "c");
-  await source.client.topic(retries).trim(2);
+  await source.client.topic(retries).trim(2, { force: true });
   await runTopics("*");
   expect(await keysOf(target, retries)).toBe("ac");
 });

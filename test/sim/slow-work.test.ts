@@ -296,15 +296,10 @@ describe("delayed retries", () => {
       await work(1000, {});
       const name = `${(await client.listTopics()).find((each) => each.name.includes("5s"))?.name}`;
       await client.configureTopic(name, { settings: { retentionMs: 3_600_000 } });
-      await client.topic(name).trim(1);
+      await client.topic(name).trim(1, { force: true });
       await work(4000, { retryDelaysMs: [], from: "latest", ifTrimmed: "latest" });
       expect(seen).toEqual([1]);
-      expect(warned).toEqual([
-        "CAIRN_RETRY_TOPIC",
-        "CAIRN_WAITING_WORK",
-        "CAIRN_RETRY_TOPIC",
-        "CAIRN_RECORDS_MISSED",
-      ]);
+      expect(warned).toEqual(["CAIRN_RETRY_TOPIC", "CAIRN_RETRY_TOPIC", "CAIRN_RECORDS_MISSED"]);
     }),
   );
 });
@@ -455,8 +450,7 @@ describe("the library", () => {
     }),
   );
 
-  test(
-    "waits for pending appends before it is disposed of",
+  test.each(["close", Symbol.asyncDispose] as const)("waits for pending appends at %s", (end) =>
     calm(async (client, _, { connect }) => {
       await client.createTopic("jobs");
       const own = connect();
@@ -464,9 +458,11 @@ describe("the library", () => {
       void own.append([{ value: "a" }]);
       void own.topic("jobs").append([{ value: "b" }]);
       void own.topic("jobs", { codec }).append([{ value: "c" }]);
-      await own[Symbol.asyncDispose]();
+      void own.flush();
+      await own[end]();
       expect([await client.checkTail(), await client.topic("jobs").checkTail()]).toEqual([1, 2]);
-    }),
+      await expect(own.checkTail()).rejects.toMatchObject({ code: "closed" });
+    })(),
   );
 
   test("warns of what it ignores or limits, and of nothing else", () =>

@@ -61,7 +61,7 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
             isFenced: () => false,
           });
           isAlive = ending !== "crash";
-          if (!isAlive) client.close();
+          if (!isAlive) client.destroy();
           if (ending !== "commit") throw ABORT;
         },
         { timeoutMs: worker.timeoutMs, ...(batch && { consumes: batch }) },
@@ -95,7 +95,7 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
   };
 
   await outcomeOf(group === null ? write() : copy(group));
-  client.close();
+  client.destroy();
 }
 
 function noteBatch(

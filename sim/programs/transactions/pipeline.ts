@@ -177,6 +177,6 @@ export class Pipeline {
     const { context, prng, connect } = this.#environment;
     const addresses = prng.shuffled(context.computers).map(({ address }) => address);
     const client = connect({ addresses, attemptTimeoutMs: 500 });
-    return outcomeOf(use(client)).finally(() => client.close());
+    return outcomeOf(use(client)).finally(() => client.destroy());
   }
 }

@@ -71,7 +71,7 @@ export function addConsole(root: Command): void {
       .summary("see topics, records and groups in a browser")
       .description("Serve a page that shows the cluster, with your access rights.")
       .option("--port <number>", "the port to listen on (default: any free one)")
-      .option("--host <HOST>", "listen here; 0.0.0.0 in a container [127.0.0.1]")
+      .option("--host <HOST>", "such as 0.0.0.0 in a container without TLS [127.0.0.1]")
       .option("--json", "print the address as JSON"),
   )
     .notes("Example:\n  cairn console")

@@ -141,21 +141,21 @@ export function addBench(root: Command): void {
   common(
     bench
       .command("append")
-      .summary("append random records; they stay in the log")
+      .summary("append random records to a temporary topic")
       .description(
-        "Append random records, which stay in the log. A client has one append at a time.",
+        "Append random records to a temporary topic, one append at a time for each client.",
       )
       .option("--size <BYTES>", "size of a record's value", "256")
       .option("--batch <N>", "records per append", "64")
-      .option("--yes", "append even if the log already has records"),
+      .addOption(rare("--yes", "has no effect")),
   )
     .notes("Example:\n  cairn bench append --clients 16 --batch 1")
     .action(async (flags) => (await import("../bench.ts")).runBenchAppend(flags));
   common(
     bench
       .command("read")
-      .summary("read the whole log repeatedly")
-      .description("Read the whole log repeatedly, and check every record."),
+      .summary("read a whole topic repeatedly")
+      .description("Read the topic default repeatedly, or a temporary topic if that is empty."),
   )
     .notes("Example:\n  cairn bench read --seconds 10 --json")
     .action(async (flags) => (await import("../bench.ts")).runBenchRead(flags));

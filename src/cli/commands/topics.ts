@@ -44,7 +44,7 @@ export function addTopics(root: Command): void {
     "Change settings of a topic, or add partitions. A setting without a flag stays as it is.";
   withSettings(add("configure <NAME>", configured, "configure orders --partitions 6"))
     .option("--partitions <N>", "the new number, never fewer than before")
-    .option("--yes", "do not ask if the change deletes records")
+    .option("--yes", "do not ask if the change deletes records or moves keys")
     .action(async (name, flags) => (await module()).runTopicConfigure(name, flags));
   add("delete <NAME>", "Delete a topic with all its records.", "delete orders")
     .option("--yes", "do not ask")
@@ -151,7 +151,7 @@ export function addGroups(root: Command): void {
   add("reset <NAME>", reset, "reset billing --topic orders --to 1h")
     .option("--topic <NAME>", "the topic")
     .option("--partition <N>", "only this partition")
-    .option("--to <PLACE>", "begin, end, an offset, a time, or how long ago, such as 1h", "begin")
+    .option("--to <PLACE>", "begin, end, an offset, a time, or how long ago, such as 1h")
     .option("--create", "create the group if it does not exist")
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runGroupReset(name, flags));

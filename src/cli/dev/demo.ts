@@ -114,7 +114,7 @@ class Demo {
     } catch (error) {
       throw error instanceof CairnError ? describeCairnError(error, this.#target) : error;
     } finally {
-      client.close();
+      client.destroy();
     }
   }
 
@@ -220,7 +220,7 @@ class Demo {
       await take(end, LOG_READ_MS);
       await take(1, BEHIND_THE_END_MS);
     } finally {
-      client.close();
+      client.destroy();
     }
     return { node, records };
   }
@@ -236,7 +236,7 @@ class Demo {
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
       } finally {
-        client.close();
+        client.destroy();
       }
       await new Promise((resolve) => setTimeout(resolve, LEADER_RETRY_MS));
     }

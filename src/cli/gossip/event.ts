@@ -51,7 +51,7 @@ async function watch(flags: EventFlags): Promise<void> {
       throw error instanceof CairnError ? describeCairnError(error, target) : error;
     }
   } finally {
-    client.close();
+    client.destroy();
   }
   output.closed.throwIfAborted();
 }

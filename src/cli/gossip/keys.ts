@@ -54,7 +54,7 @@ async function ask(target: Target, name: string, action: KeyAction, key: string)
     if (!(error instanceof CairnError)) throw error;
     return { name, keys: [], trouble: `${error.message} [${error.code}]` };
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

@@ -13,6 +13,12 @@ export class AppendCount {
 export class OpenAppends {
   #current = new AppendCount();
   #earlier: Promise<void> = Promise.resolve();
+  /** How many counters before the current one have open appends. */
+  #earlierOpen = 0;
+
+  get hasOpen(): boolean {
+    return this.#current.open > 0 || this.#earlierOpen > 0;
+  }
 
   /** Call `end` of the result when the append has settled. */
   begin(): AppendCount {
@@ -34,8 +40,12 @@ export class OpenAppends {
     const count = this.#current;
     if (count.open === 0) return this.#earlier;
     this.#current = new AppendCount();
+    this.#earlierOpen++;
     const settled = new Promise<void>((resolve) => {
-      count.onSettled = resolve;
+      count.onSettled = () => {
+        this.#earlierOpen--;
+        resolve();
+      };
     });
     this.#earlier = this.#earlier.then(() => settled);
     return this.#earlier;

@@ -63,7 +63,7 @@ export class LetterProgress {
     await this.read();
     if (![...this.#values.keys()].some((key) => this.#isForeign(key))) return;
     const what = `${name} was copied from another cluster, so it cannot tell which letters were replayed`;
-    const remedy = `delete it, and then trim or discard those letters in ${this.letters.name}`;
+    const remedy = `delete it with \`cairn topics delete\`, and then trim or discard those letters in ${this.letters.name}`;
     throw new CairnError("change-refused", `${what}; ${remedy}`);
   }
 

@@ -31,6 +31,8 @@ export type StateLookup = (place: Place) => "waiting" | "settled" | Outcome;
 
 interface RemovalPlan {
   readonly effects: readonly string[];
+  /** Whether the effects are certain, so that the call needs `force`. */
+  readonly isLoss?: boolean;
   /** The topic of dead letters whose count changes. */
   readonly recounted?: string;
 }
@@ -166,17 +168,27 @@ export class GroupHelpers {
     // The plan is part of the call, so that a later creation of the topic cannot overtake the deletion.
     const attempt: Call<Result>["attempt"] = async (...given) => {
       plan ??= await this.#plan(removal, until);
+      if (plan.isLoss && !removal.force)
+        throw new CairnError(
+          "change-refused",
+          `${plan.effects.join()}; if you mean that, pass force: true`,
+        );
       return call.attempt(...given);
     };
     const result = await this.client.call({ ...call, attempt });
-    for (const effect of plan?.effects ?? []) this.warn(effect);
+    if (!removal.force) for (const effect of plan?.effects ?? []) this.warn(effect);
     if (plan?.recounted !== undefined) await updateCount(this.client, plan.recounted, until);
     return result;
   }
 
-  /** Returns the warnings of `remove`, and names what it leaves. That lists all topics, so `remove` does not. */
+  /** Says which waiting work `remove` would delete. */
+  async predictRemoval(removal: Removal): Promise<readonly string[]> {
+    return (await this.#plan(removal, {})).effects;
+  }
+
+  /** The same, and names what a deletion leaves. That lists all topics, so `remove` does not. */
   async predictTopicDeletion(topic: string): Promise<string[]> {
-    const { effects } = await this.#plan({ topic }, {});
+    const effects = await this.predictRemoval({ topic });
     const all = await this.#topicNames();
     const retries = all.filter(isRetryOf(topic));
     const fate = `what waits there still runs, or becomes a dead letter if ${topic} is created again`;
@@ -242,25 +254,32 @@ export class GroupHelpers {
 
   async #examine({ topic, trim }: Removal, until: Until): Promise<RemovalPlan> {
     const endOf: EndOf = trim ? (each) => (each === trim.partition ? trim.before : 0) : WHOLE;
-    const lossOf = async (counting: Promise<string | null>): Promise<string[]> => {
-      const what = await orElse(counting, "an unknown number of waiting records");
-      return what === null ? [] : [`this deletes ${what} in ${topic}`];
+    const lossOf = async (counting: Promise<string | null>): Promise<RemovalPlan> => {
+      const unknown = "an unknown number of waiting records";
+      const what = await orElse(counting, unknown);
+      if (what === null) return NO_EFFECTS;
+      return { effects: [`this deletes ${what} in ${topic}`], isLoss: what !== unknown };
     };
-    if (parseRetryTopic(topic) !== null)
-      return { effects: await lossOf(this.#countRetries(topic, endOf, until)) };
+    if (parseRetryTopic(topic) !== null) return lossOf(this.#countRetries(topic, endOf, until));
     if (topic.endsWith(PROGRESS_SUFFIX)) {
       const letters = topic.slice(0, -PROGRESS_SUFFIX.length);
       if (!(await orElse(this.#hasLetters(letters, until), false))) return NO_EFFECTS;
       const harm = `the letters in ${letters} that were replayed or discarded wait again`;
-      if (trim === undefined) return { effects: [`without ${topic}, ${harm}`], recounted: letters };
+      if (trim === undefined) {
+        const isLoss = await orElse(
+          this.#beginsWith(topic, () => true, until),
+          false,
+        );
+        return { effects: [`without ${topic}, ${harm}`], isLoss, recounted: letters };
+      }
       const remedy = "compaction keeps it small; to replay everything again, delete it";
       throw new CairnError("change-refused", `a trim of ${topic} would make ${harm}; ${remedy}`);
     }
     if (trim !== undefined && this.#denied.has(topic)) return NO_EFFECTS;
     if (!(await orElse(this.#hasCounter(topic, until), false))) return NO_EFFECTS;
-    const effects = await lossOf(this.#countLetters(topic, endOf, until));
+    const plan = await lossOf(this.#countLetters(topic, endOf, until));
     const isRecounted = trim && (await orElse(this.#hasLetters(topic, until), false));
-    return isRecounted ? { effects, recounted: topic } : { effects };
+    return isRecounted ? { ...plan, recounted: topic } : plan;
   }
 
   async #hasCounter(topic: string, { signal }: Until): Promise<boolean> {

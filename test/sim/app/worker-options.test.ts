@@ -212,7 +212,7 @@ test.each(["dead", "g.retry-2s.jobs"])("a running worker creates %s again", (nam
     const working = client.group("g").work("jobs", fail, { ...LATER, signal });
     await sleep(4000);
     const { settings } = await client.describeTopic(name);
-    await client.deleteTopic(name);
+    await client.deleteTopic(name, { force: true });
     await client.topic("jobs").append([{ value: "later" }]);
     await working;
     expect((await deadLetters(client)).at(-1)?.value).toBe("later");

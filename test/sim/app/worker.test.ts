@@ -384,7 +384,7 @@ test.each(["killed", "stopped just after its topic appears"])(
       const options = { from: "latest", commitIntervalMs: 60_000, signal: early.signal } as const;
       const worker = own.group("g").work("jobs", () => undefined, options);
       while (!worker.isReady) await sleep(1);
-      if (how === "killed") own.close();
+      if (how === "killed") own.destroy();
       else await client.createTopic("jobs", { partitions: 2 }).then(() => early.abort());
       await worker.catch(() => undefined);
       expect(await client.group("g").committed("jobs")).toEqual(how === "killed" ? [5, 5] : [0, 0]);

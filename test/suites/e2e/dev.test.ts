@@ -137,6 +137,13 @@ test("a dead letter is replayed once", async () => {
   expect(stdout).toMatch(/where it came from.*--to.*1 dead letter to again\nfailed has no new/s);
 });
 
+test("the console does not offer a certificate's rights to the network", async () => {
+  expect(await cairn(["console", "--host", "0.0.0.0"], options)).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining("ssh -L"),
+  });
+});
+
 test("both consoles act with the certificate of the profile", async () => {
   const own = start(["console"], options);
   await own.says(/token=/);
@@ -291,10 +298,7 @@ describe("the cluster", () => {
     expect(members.filter(({ answers }) => answers).map(({ name }) => name)).toHaveLength(3);
   });
 
-  test("can be measured, with a question before records stay in the log", async () => {
-    const asked = await cairn(["bench", "append", "--seconds", "1"], options);
-    expect(asked).toMatchObject({ code: 64, stdout: "" });
-    expect(asked.stderr).toContain("--yes");
+  test("can be measured", async () => {
     const flags = ["--seconds", "1", "--clients", "2", "--batch", "8", "--json"];
     const appended = await cairn(["bench", "append", "--yes", "--size", "32", ...flags], options);
     const facts = JSON.parse(appended.stdout) as Record<string, number>;

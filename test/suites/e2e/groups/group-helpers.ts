@@ -16,6 +16,8 @@ interface Row {
   act(shop: Shop): Promise<unknown>;
   /** The act's warning or refusal. Without it, there must be none. */
   readonly says?: RegExp;
+  /** The act is refused with that text, and then forced. */
+  readonly needsForce?: true;
   /** The act is refused while the group has members. */
   readonly needsStop?: true;
   /** The letters that wait afterwards. */
@@ -28,13 +30,18 @@ interface Row {
 }
 
 const KEEPS_RETRY = /retry-1h\S+ keeps 1 waiting retry/;
-const LOSES_RETRY = { says: /deletes 1 waiting retry/, retries: 0 };
-const LOSES_LETTERS = { says: /deletes 2 waiting dead letters/, letters: [] };
+const LOSES_RETRY = { says: /deletes 1 waiting retry/, retries: 0, needsForce: true } as const;
+const LOSES_LETTERS = {
+  says: /deletes 2 waiting dead letters/,
+  letters: [],
+  needsForce: true,
+} as const;
 const UNSETTLES = {
   says: /wait again/,
   letters: ["bad0", "bad1", "bad2", "bad3"],
   repeats: ["bad1"],
-};
+  needsForce: true,
+} as const;
 
 /** A group has no records to trim. To reset a topic means to reset the group that reads it. */
 const TABLE: Record<string, Row> = {
@@ -62,7 +69,7 @@ const TABLE: Record<string, Row> = {
   "recreate finished retries": { act: (s) => s.recreate(s.soon) },
   "trim finished retries": { act: (s) => s.trim(s.soon) },
   "reset finished retries": { act: (s) => s.group.reset(s.soon, "end"), needsStop: true },
-  "delete waiting retries": { act: (s) => s.client.deleteTopic(s.late), ...LOSES_RETRY },
+  "delete waiting retries": { act: (s) => s.client.deleteTopic(s.late, s.removal), ...LOSES_RETRY },
   "recreate waiting retries": { act: (s) => s.recreate(s.late), ...LOSES_RETRY },
   "trim waiting retries": { act: (s) => s.trim(s.late), ...LOSES_RETRY },
   "reset waiting retries": {
@@ -71,11 +78,12 @@ const TABLE: Record<string, Row> = {
     says: /skips 1 waiting retry/,
     retries: 0,
   },
-  "delete the letters": { act: (s) => s.client.deleteTopic(s.dead), ...LOSES_LETTERS },
+  "delete the letters": { act: (s) => s.client.deleteTopic(s.dead, s.removal), ...LOSES_LETTERS },
   "recreate the letters": { act: (s) => s.recreate(s.dead), ...LOSES_LETTERS },
   "trim all letters": { act: (s) => s.trim(s.dead), ...LOSES_LETTERS },
   "trim some letters": {
-    act: (s) => s.client.topic(s.dead).trim(2),
+    act: (s) => s.client.topic(s.dead).trim(2, s.removal),
+    needsForce: true,
     says: /deletes 1 waiting dead letter /,
     letters: ["bad2"],
   },
@@ -89,7 +97,10 @@ const TABLE: Record<string, Row> = {
     says: /set to their number/,
   },
   "reset .waiting": { act: (s) => s.counter.reset(s.dead, "end"), says: /set to their number/ },
-  "delete .replayed": { act: (s) => s.client.deleteTopic(`${s.dead}.replayed`), ...UNSETTLES },
+  "delete .replayed": {
+    act: (s) => s.client.deleteTopic(`${s.dead}.replayed`, s.removal),
+    ...UNSETTLES,
+  },
   "recreate .replayed": { act: (s) => s.recreate(`${s.dead}.replayed`), ...UNSETTLES },
   "trim .replayed": { act: (s) => s.trim(`${s.dead}.replayed`), says: /^change-refused/ },
 };
@@ -105,6 +116,7 @@ class Shop {
   readonly dead: string;
   readonly finished: string[] = [];
   isRepaired = false;
+  readonly removal = { force: false };
   readonly #other: CairnClient;
   readonly #workers: { readonly stop: AbortController; readonly worker: RunningWorker }[] = [];
 
@@ -182,13 +194,16 @@ class Shop {
   async recreate(name: string): Promise<void> {
     const { partitions, settings } = await this.client.describeTopic(name);
     const options = { partitions: partitions.length, settings };
-    await Promise.all([this.client.deleteTopic(name), this.client.createTopic(name, options)]);
+    await Promise.all([
+      this.client.deleteTopic(name, this.removal),
+      this.client.createTopic(name, options),
+    ]);
   }
 
   async trim(name: string): Promise<void> {
     const { partitions } = await this.client.describeTopic(name);
     for (const [partition, { endOffset }] of partitions.entries())
-      await this.client.topic(name).trim(endOffset, { partition });
+      await this.client.topic(name).trim(endOffset, { partition, ...this.removal });
   }
 
   async countedLetters(): Promise<number> {
@@ -242,8 +257,14 @@ export function testGroupHelpers(connectOther: typeof connect): void {
 
     const refusals = await row.act(shop).then(
       () => [],
-      ({ code }) => [`${code}`],
+      ({ code, message }) => [row.needsForce ? `${code}: ${message}` : `${code}`],
     );
+    if (row.needsForce) {
+      expect(refusals.join()).toMatch(/^change-refused: .*pass force: true/);
+      expect([await shop.countedLetters(), await shop.waitingRetries()]).toEqual([2, 1]);
+      shop.removal.force = true;
+      await row.act(shop);
+    }
     const said = [...refusals, ...warned.filter((text) => text.includes(shop.group.name))];
     expect(said.join("\n")).toMatch(says);
     if (!row.isUncounted) expect(await shop.countedLetters()).toBe(letters.length);

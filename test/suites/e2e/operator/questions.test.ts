@@ -101,6 +101,7 @@ test("without a terminal, a command says what would go, and needs --yes", async 
     "admin trim 4 --topic scripted",
     "topics configure scripted --retention 3m",
     "topics configure scripted --cleanup compact",
+    "topics configure scripted --partitions 2",
     "settings set topic-retention-ms=3m",
     "settings set offload-keep-ms=1m",
     "upgrade finish",
@@ -122,15 +123,19 @@ test("without a terminal, a command says what would go, and needs --yes", async 
 test("a change that can delete nothing needs no --yes", async () => {
   await cluster.client.createTopic("new");
   for (const line of [
-    "topics configure new --retention 3m --cleanup compact,delete",
+    "topics configure new --retention 3m --cleanup compact,delete --partitions 2",
     "topics configure orders --retention 30d",
     "admin trim 0 --topic orders",
   ])
     expect((await run(line)).code, line).toBe(0);
 }, 120_000);
 
-test("--yes does not create a misspelt group", async () => {
-  expect(await run("groups reset biling --topic orders --yes")).toMatchObject({
+test("--yes neither chooses a place for a reset, nor creates a misspelt group", async () => {
+  expect(await run("groups reset biling --topic orders --create --yes")).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining("name a place with --to"),
+  });
+  expect(await run("groups reset biling --topic orders --to begin --yes")).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("add --create"),
   });
@@ -225,7 +230,9 @@ test("letters return to the group that failed, and a group goes with the helpers
     "jobs-dead.replayed",
     "shipping.retry-0s.jobs",
   ]);
-  await client.topic("jobs-dead").trim(await client.topic("jobs-dead").checkTail());
+  const trim = `admin trim ${await client.topic("jobs-dead").checkTail()} --topic jobs-dead`;
+  expect((await run(trim)).stderr).toMatch(/deletes 1 waiting dead letter.*confirm with --yes/s);
+  expect((await run(`${trim} --yes`)).code).toBe(0);
   expect((await run("groups delete shipping --with-helpers --yes")).code).toBe(0);
   expect([await helpers(), await client.listGroups()]).toEqual([["jobs"], []]);
 }, 120_000);
@@ -289,3 +296,12 @@ test.skipIf(!hasTerminal)(
   },
   120_000,
 );
+
+test("the benchmarks leave no record and no topic", async () => {
+  const before = await cluster.client.listTopics();
+  for (const what of ["append", "read"]) {
+    const { stdout } = await run(`bench ${what} --seconds 1 --clients 1 --json`);
+    expect(JSON.parse(stdout).records).toBeGreaterThan(0);
+  }
+  expect(await cluster.client.listTopics()).toEqual(before);
+}, 120_000);

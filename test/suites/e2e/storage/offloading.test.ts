@@ -306,7 +306,7 @@ test("offloading can be switched on late, off, and on again", async () => {
   await fill("toggled", 1000, 2000);
   expect(await numbersIn("toggled")).toEqual(range(0, 2000));
   await letAge();
-  await cluster.run("topics configure toggled --offload on --partitions 2");
+  await cluster.run("topics configure toggled --offload on --partitions 2 --yes");
   await cluster.offloaded("toggled", 2000);
   expect(await numbersIn("toggled")).toEqual(range(0, 2000));
 });
