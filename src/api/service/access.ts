@@ -20,9 +20,21 @@ import type { Telemetry } from "../../core/ports/telemetry.ts";
 import type { AccessView } from "../../core/state/access.ts";
 import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
 import type { Caller } from "./caller.ts";
-import { hintForDenial, hintForMissingRule, hintForNoRules } from "./rights/commands.ts";
+import {
+  hintForBackup,
+  hintForDenial,
+  hintForMissingRule,
+  hintForNoRules,
+} from "./rights/commands.ts";
 import type { RightsLease } from "./rights/lease.ts";
-import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
+import {
+  anyRuleFor,
+  canonicalHost,
+  findReadDenial,
+  type Requester,
+  ruleFor,
+  type Use,
+} from "./rights/matching.ts";
 import { validateChoice } from "./rights/validation.ts";
 import type { Slices } from "./slices.ts";
 
@@ -41,6 +53,8 @@ export interface Need {
   readonly use?: Use | "anything";
   /** The log can deny the use, but not allow it. */
   readonly needsPolicy?: true;
+  /** The request reads every topic, so a denial of reading any one denies it. */
+  readonly readsAll?: true;
   /** For a denial: a smaller right that may be enough. */
   readonly hint?: string;
 }
@@ -93,6 +107,7 @@ export const CONSUME: Need = topicNeed(DEFAULT_TOPIC, "read");
 export const DESCRIBE: Need = { object: WHOLE_LOG, action: "describe", use: "anything" };
 /** Backups and members. No ACL of Kafka gives that much. */
 export const ADMIN: Need = { ...clusterNeed("alter"), needsPolicy: true };
+export const BACKUP: Need = { ...ADMIN, readsAll: true };
 /** The right to change users and rules, and so to get any other. */
 export const GRANT: Need = { object: WHOLE_LOG, action: "grant" };
 /** Most clients have the policy's `describe`, and need not learn the names of the others. */
@@ -478,6 +493,7 @@ export class Access {
     };
     if (use === "anything") return action ?? anyRuleFor(view, who);
     const rule =
+      (need.readsAll && findReadDenial(view, who)) ??
       ruleFor(view, who, use) ??
       (use.operation === "create" ? ruleFor(view, who, CREATE_ANY) : null);
     // No rule can lock out those who could remove it.
@@ -555,7 +571,7 @@ export class Access {
     if (use === "anything") return { ...need, hint: need.hint ?? hintForNoRules(subject) };
     const ground = this.#groundOf(caller, need, view);
     if (use !== undefined && ground !== null && typeof ground !== "string")
-      return { ...need, hint: hintForDenial(ground, use) };
+      return { ...need, hint: need.readsAll ? hintForBackup(ground) : hintForDenial(ground, use) };
     if (use === undefined || needsPolicy) return { ...need, hint: `to allow it, ${addLine}` };
     return { ...need, hint: hintForMissingRule(subject, use) };
   }

@@ -36,6 +36,10 @@ export function hintForDenial(rule: AccessRule, { operation }: Use): string {
   return `a rule in the log denies the operation ${operation}; to remove it: cairn ${revokeCommand(rule)}`;
 }
 
+export function hintForBackup(rule: AccessRule): string {
+  return `a backup has every record, and a rule in the log denies some; take it as root, let the nodes take it with backup-to, or remove the rule: cairn ${revokeCommand(rule)}`;
+}
+
 export function hintForMissingRule(subject: string, { type, name, operation }: Use): string {
   const why = `no rule in the log allows the operation ${operation}`;
   if (!isPlain(subject) || !isPlain(name)) return why;

@@ -55,6 +55,14 @@ export function anyRuleFor(view: AccessView, who: Requester): AccessRule | null 
   );
 }
 
+/** A rule that denies reading some topic. */
+export function findReadDenial(view: AccessView, who: Requester): AccessRule | undefined {
+  const denies = (rule: AccessRule): boolean =>
+    rule.permission === "deny" &&
+    applies(rule, who, { type: "topic", name: rule.name, operation: "read" });
+  return view.rulesOf(who.subject.normalize()).find(denies) ?? view.rulesOf(EVERY).find(denies);
+}
+
 export function coversName({ patternType, name }: AccessRule, resource: string): boolean {
   return patternType === "prefixed"
     ? resource.startsWith(name)

@@ -6,6 +6,7 @@ import { deriveCredential } from "../../../../src/adapters/kafka/users.ts";
 import {
   ACCESS,
   Access,
+  BACKUP,
   DESCRIBE,
   GRANT,
   type Need,
@@ -373,6 +374,21 @@ test.each([
     hint: string;
   };
   expect(hint.slice(-end.length)).toBe(end);
+});
+
+test.each([
+  ["deny boss read topic/wages", "boss", false],
+  ["deny * all topic/secret-*", "boss", false],
+  ["deny * all topic/secret-*", "root", true],
+  ["deny boss write topic/wages", "boss", true],
+  ["deny boss read group/wages", "boss", true],
+  ["deny ann read topic/wages", "boss", true],
+])("with %s, %s may take a backup: %s", async (denial, subject, isAllowed) => {
+  const { access } = await memberWith(denial);
+  const hint = expect.stringMatching(/as root.*cairn access revoke .* --denial$/);
+  expect(access.refusal(overTls(subject), BACKUP)).toEqual(
+    isAllowed ? null : expect.objectContaining({ code: "permission-denied", hint }),
+  );
 });
 
 test("a denial names no topic that the client did not ask for", async () => {
