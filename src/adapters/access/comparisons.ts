@@ -13,10 +13,8 @@ export interface Comparisons {
   readonly isComplete: boolean;
 }
 
+/** OLD DATA 0.2: its `acl init` wrote this term, and such files stay in use. */
 const STAR_OR_KEY_MATCH = '(p_obj=="*"||keyMatch(r_obj,p_obj))';
-
-/** OLD DATA 0.2: its `acl init` wrote this matcher, and such files stay in use. */
-const EARLIER_DEFAULT = `g(r_sub,p_sub)&&${STAR_OR_KEY_MATCH}&&r_act==p_act`;
 
 /** A definition of the model without white space outside of quotes. */
 export function definitionIn(model: Model, key: "r" | "p" | "g" | "e" | "m"): string {
@@ -50,8 +48,13 @@ export function comparisonsOf(model: Model): Comparisons {
     terms.length === 3 &&
     onlyAllows &&
     ofRules === matcher;
-  const isEarlierDefault = isComplete && matcher === EARLIER_DEFAULT;
-  return { subject, object: isEarlierDefault ? "stars" : object, action, isComplete };
+  // keyMatch would grant more than a pattern says. A model with denials keeps it, or it would deny less.
+  return {
+    subject,
+    object: isComplete && object === "prefix" ? "stars" : object,
+    action,
+    isComplete,
+  };
 }
 
 /** The terms of `A && B && C`. None if the matcher could be true although a term is false. */

@@ -26,7 +26,11 @@ const DENYING = withEffect(
 test.each([
   ["the default model", DEFAULT_MODEL],
   ["the model of an earlier acl init", EARLIER_MODEL],
-  ["that model with other spaces", EARLIER_MODEL.replaceAll(" && ", "&&").replaceAll("\n", "\r\n")],
+  ["keyMatch, if rules only allow", comparing("keyMatch(r.obj, p.obj)")],
+  [
+    "the earlier model with other spaces",
+    EARLIER_MODEL.replaceAll(" && ", "&&").replaceAll("\n", "\r\n"),
+  ],
 ])("the whole pattern must match with %s", async (_name, model) => {
   const rules = await open(model, "p, ann, topic/*-dead, consume\np, ann, *.test, consume");
   const objects = [
@@ -57,7 +61,7 @@ test("an operator's model still denies by the prefix, with a warning", async () 
 
 test.each([
   ["stars", DEFAULT_MODEL],
-  ["prefixes", comparing("keyMatch(r.obj, p.obj)")],
+  ["prefixes", `${comparing("keyMatch(r.obj, p.obj)").trim()} && r.sub != "bob"`],
   ["equal names", comparing("r.obj == p.obj").replace("g(r.sub, p.sub)", "r.sub == p.sub")],
   ["a negation", comparing("!starMatch(r.obj, p.obj)")],
   ["a superuser", `${DEFAULT_MODEL.trim()} || r.sub == "ann"`],
