@@ -11,6 +11,7 @@ import type { Clock } from "../core/ports/clock.ts";
 import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
+import { splitAddress } from "./config/member-names.ts";
 import { grpcBoundsOf, restBoundsOf } from "./config/node-options.ts";
 import type { KafkaListener } from "./kafka-listener.ts";
 import type { CertificateUser } from "./security/agent-security.ts";
@@ -59,6 +60,7 @@ export class ClientServers implements CertificateUser {
         : new RestServer(service, {
             ...restBoundsOf(config),
             ...rest,
+            advertisedHost: splitAddress(config.address)?.host,
             tls,
             passwords,
             telemetry,

@@ -13,18 +13,18 @@ export const PASSWORD_OF_PAGE: HttpRefusal = new HttpRefusal(
 );
 
 /**
- * Null for programs, and for pages of this origin. `localHost` is the configured host of a server on
- * loopback without TLS, and null for any other server.
+ * Null for programs, and for pages of this origin. `ownHosts` are the configured hosts of a server
+ * without TLS. With TLS it is null, because the browser checks the name.
  */
 export function refusalOfPage(
   headers: IncomingHttpHeaders,
-  localHost: string | null,
+  ownHosts: readonly string[] | null,
 ): HttpRefusal | null {
   if (isCrossOrigin(headers))
     return new HttpRefusal(403, PERMISSION_DENIED, "a page of another origin may not use this API");
-  if (localHost === null || isLocalName(headers.host ?? "", localHost)) return null;
+  if (ownHosts === null || isLocalName(headers.host ?? "", ownHosts)) return null;
   const message =
-    "without TLS, a server on loopback needs localhost or an IP address in the header Host";
+    "without TLS, the header Host needs an IP address, a name without a dot, or the host of rest-addr or advertise-addr";
   return new HttpRefusal(403, PERMISSION_DENIED, message);
 }
 
@@ -38,9 +38,9 @@ function isCrossOrigin({
   return origin !== undefined && origin.replace(/^https?:\/\//, "") !== host.toLowerCase();
 }
 
-/** A site can point its own name at loopback, and so become the same origin. It owns none of these. */
-function isLocalName(host: string, localHost: string): boolean {
+/** A site can point its own name at this server, and so become the same origin. It owns none of these. */
+function isLocalName(host: string, ownHosts: readonly string[]): boolean {
   const name = host.replace(/:\d*$/, "").toLowerCase();
-  if (name === localHost.toLowerCase() || isIP(name) !== 0) return true;
-  return !name.includes(".") || /\.(localhost|internal)$/.test(name);
+  if (ownHosts.some((own) => name === own.toLowerCase()) || isIP(name) !== 0) return true;
+  return !name.includes(".") || /\.(localhost|internal|svc|svc\.cluster\.local)$/.test(name);
 }

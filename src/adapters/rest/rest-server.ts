@@ -52,6 +52,8 @@ import { topicsJson } from "./rest-topics.ts";
 
 export interface RestServerOptions extends BodyLimits {
   readonly host: string;
+  /** The name by which others reach this node. Without TLS, few other names are accepted. */
+  readonly advertisedHost?: string | undefined;
   /** 0 for any free port. */
   readonly port: number;
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
@@ -88,8 +90,6 @@ export class RestServer {
   readonly #connections = new Set<Socket>();
   /** When each connection made its first request, by performance.now(). */
   readonly #begunMs = new WeakMap<Socket, number>();
-  /** Null unless it listens on loopback without TLS. */
-  #localHost: string | null = null;
   #openRequests = 0;
   #isClosing = false;
 
@@ -129,10 +129,7 @@ export class RestServer {
   /** Resolves with the port; rejects with an Error for the operator if it cannot listen. */
   async listen(): Promise<number> {
     await listenOn(this.#server, this.#options, ({ message }) => this.#refuse(message, null));
-    const { address, port } = this.#server.address() as AddressInfo;
-    if (this.#options.tls === null && /^(127\.|::1$)/.test(address))
-      this.#localHost = this.#options.host;
-    return port;
+    return (this.#server.address() as AddressInfo).port;
   }
 
   /** Applies to new connections. Throws an Error and keeps the old ones if they are invalid. */
@@ -230,7 +227,9 @@ export class RestServer {
     if (this.#isClosing || this.#isOld(request.socket)) response.setHeader("connection", "close");
     // An answer may change with the next append, and is for this client only.
     response.setHeader("cache-control", "private, no-cache");
-    const parsed = refusalOfPage(request.headers, this.#localHost) ?? parsedOf(request);
+    const { tls, host, advertisedHost = host } = this.#options;
+    const ownHosts = tls === null ? [host, advertisedHost] : null;
+    const parsed = refusalOfPage(request.headers, ownHosts) ?? parsedOf(request);
     if (parsed instanceof HttpRefusal) {
       if (request.method === "OPTIONS" && parsed.status === 405) answerOptions(response, parsed);
       else answerError(request, response, parsed);

@@ -821,4 +821,17 @@ describe("a browser", () => {
     const second = await ask(await start(), "GET", "/records", { headers });
     expect([first.status, second.status]).toEqual(expected);
   });
+
+  test.each([
+    ["other.test:80", 403],
+    ["N1.example.org:80", 200],
+    ["10.0.0.1:80", 200],
+    ["cairn:80", 200],
+    ["cairn.shop.svc.cluster.local", 200],
+  ])("that names %s gets %i from a server on all addresses without TLS", async (host, status) => {
+    const options = { tls: null, host: "0.0.0.0", advertisedHost: "n1.example.org" };
+    const plain = await start(options, { anonymousSubject: "root" });
+    const answer = await ask(plain, "GET", "/records", { headers: { host }, subject: null });
+    expect(answer.status).toBe(status);
+  });
 });
