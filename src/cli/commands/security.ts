@@ -125,7 +125,7 @@ export function addAccess(root: Command): void {
     .action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
   add(
     "remove-user <NAME>",
-    "Remove a user and its rights. Its denials stay.",
+    "Remove a user, and the rules in the log that give it rights.",
     "remove-user shop",
   ).action(async (name, flags) => (await loadAccess()).runRemoveUser(name, flags));
   addRuleCommands(access);
@@ -179,7 +179,7 @@ function addRuleCommands(access: Command): void {
   withPrograms(
     add(
       "revoke <NAME>",
-      "Remove rules. Give the flags that added them.",
+      "Remove rules. Give the flags that added them. Fails if other rules still allow the same.",
       "revoke shop --producer --topic orders",
     ),
   )

@@ -1,6 +1,7 @@
 // `cairn access`: changes, lists and explains the users and rules in the log.
 
 import { randomBytes } from "node:crypto";
+import { operationsOn } from "../../api/service/access.ts";
 import { revokeCommand } from "../../api/service/rights/commands.ts";
 import { inFile } from "../../api/service/rights/validation.ts";
 import type { AccessChanges, AccessList } from "../../client/access.ts";
@@ -60,19 +61,22 @@ export async function runAddUser(
   });
   if (like !== undefined)
     printNote(`lines and roles that a policy file has for ${like} are not copied`);
-  if (fileUsers.includes(name))
-    printNote(
-      `warning: the password in kafka-users-file still counts, and this one does not, until you run \`cairn users remove ${quoted(name)}\` on every member`,
-    );
   const isNew = !users.includes(name);
   const facts = { user: name, isNew, ...(like !== undefined && { rules: addRules }) };
   const lines = [
     `${isNew ? "added" : "changed the password of"} ${name}`,
     ...addRules.map(describeRule),
   ];
-  if (generated === null) return printResult(flags, facts, lines);
-  printNote(lines);
-  await printResult(flags, { ...facts, password: generated }, generated);
+  if (generated !== null) printNote(lines);
+  await printResult(
+    flags,
+    { ...facts, ...(generated && { password: generated }) },
+    generated ?? lines,
+  );
+  if (fileUsers.includes(name))
+    throw new CommandError(
+      `the password in kafka-users-file still counts, and this one does not, until you run \`cairn users remove ${quoted(name)}\` on every member`,
+    );
 }
 
 /** The grants and denials of `from`, for `to`. Throws unless both then have the same rules. */
@@ -144,6 +148,26 @@ export async function runRevoke(
   });
   const rules = before.rules.filter(isNamed);
   await printResult(flags, rules, rules.map(removed));
+  if (!flags.denial) await checkRevoked(rules, flags);
+}
+
+/** Throws if a wider rule or the policy still allows what one of the removed `rules` did. */
+function checkRevoked(rules: readonly AccessRule[], flags: OutputFlags): Promise<void> {
+  return withClient(findTarget(flags), {}, async (client) => {
+    const kept = new Set<string>();
+    for (const rule of rules) {
+      const { resourceType: type, name, patternType, host } = rule;
+      // Only a rule that covers the whole prefix matches a name with this star.
+      const object =
+        type === "cluster" ? type : `${type}/${name}${patternType === "prefixed" ? "*" : ""}`;
+      const question = { subject: subjectOfRule(rule), object, host: host === EVERY ? "" : host };
+      for (const operation of rule.operation === "all" ? operationsOn(type) : [rule.operation]) {
+        const { isAllowed, reason } = await client.explainAccess({ ...question, operation });
+        if (isAllowed) kept.add(`${operation} on ${object} is still allowed: ${reason}`);
+      }
+    }
+    if (kept.size > 0) throw new CommandError([...kept]);
+  });
 }
 
 /** Throws if another program of the same subject may need one of the `named` rules. */

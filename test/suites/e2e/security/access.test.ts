@@ -252,7 +252,7 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     };
     await handles("in the file");
     expect(await ask("access add-user filed")).toMatchObject({
-      code: 0,
+      code: 1,
       stderr: expect.stringContaining("cairn users remove filed"),
     });
     await run("users remove filed");
@@ -268,6 +268,16 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     await handles("at the end");
     stop.abort();
     await working;
+  });
+
+  test("revoke fails while a wider rule still allows the request", async () => {
+    await access("allow wide --operation all --topic a --topic b-* --topic b-1* --whole-cluster");
+    expect(await ask("access revoke wide --operation all --topic b-1*")).toMatchObject({
+      code: 1,
+      stdout: "removed: allow wide all topic/b-1*\n",
+      stderr: expect.stringMatching(/read on topic\/b-1\* is still allowed: .*topic\/b-\*/),
+    });
+    await access("revoke wide --operation all --topic a --topic b-* --whole-cluster");
   });
 
   test("--like copies grants and denials, may be repeated, and mixes no rights", async () => {
