@@ -13,5 +13,7 @@ export function oldData(s: Script): void {
   s.claim("old data");
   s.exclude("several logs", "second bootstrap");
   s.set({ oldData: { name } });
+  // Keys that do not fit into memory take a round for each part. With the old keys, that exceeds the short runs between rests.
+  if (s.settings.hasRests) s.tune({ logSizes: { keysBytesMax: 1024 * 1024 } });
   if (OLD_CLUSTERS[name].hasObjects) s.set({ store: { ...store } });
 }
