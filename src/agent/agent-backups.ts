@@ -88,7 +88,7 @@ export class AgentBackups {
     return (await this.#open()).first.keys?.ids ?? [];
   }
 
-  /** The path with the present keys. All calls share its connections, and the first callbacks. */
+  /** Opens the backup path with the current keys. All calls share one store, with the first call's callbacks. */
   async openForChecks(failed: () => void, expires: BucketUse["expires"]): Promise<BackupPath> {
     this.#checked ??= await this.#open(failed, expires);
     return new BackupPath(this.#checked.first.store, this.#presentKeys());

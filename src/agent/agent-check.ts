@@ -75,8 +75,9 @@ export async function checkAgent(config: AgentConfig): Promise<Findings> {
 }
 
 /**
- * An empty directory must be in the right volume, and perhaps prepared. It also needs settings that say how its cluster
- * begins, and where others reach it.
+ * Throws if the node may not start on an empty directory. That must be on the right volume, and
+ * prepared if that is required. The settings must say how to bootstrap or join, and where others reach
+ * the node.
  */
 export function checkFirstStart(config: AgentConfig): void {
   const { dataDir, mayCreate, gossip } = config;

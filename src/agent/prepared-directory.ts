@@ -12,7 +12,7 @@ import { CommandError } from "../terminal/exit.ts";
 import { whyUnusable } from "../terminal/text-file.ts";
 
 const MARK_TEXT = "A node may begin a new log here. Its first start removes this file.\n";
-/** Root often writes the mark, and the agent's user checks that it can read every file. */
+/** Makes the mark world-readable: root often writes it, and the agent checks that it can read every file. */
 const MARK_MODE = 0o644;
 
 /** Marks a directory, and creates it if it is missing. False if it has a log, and so needs no mark. */
@@ -29,7 +29,10 @@ export async function prepareDirectory(directory: string): Promise<boolean> {
   return true;
 }
 
-/** Throws unless the directory has a log or a mark. Supervisors retry this exit code, so a late mount is enough. */
+/**
+ * Throws unless the directory has a log or a mark. Supervisors restart after this exit code, so the
+ * agent starts once the disk is mounted.
+ */
 export function checkPrepared(directory: string): void {
   if (!isUnprepared(listNames(directory))) return;
   throw new CommandError([

@@ -139,7 +139,8 @@ export function* restoreInto(
     ? yield* cut.end(check, options.objects.open)
     : { state: check.state, losses: { ...noLosses(), trims: check.trims }, offloaded: new Set() };
   const { trims, ...losses } = all;
-  // Only --exact knows the transactions at the advised time, so compaction must not rule it out.
+  // `allowsMissing` accepts losses by compaction. They must not rule out --exact, which alone gets the
+  // transactions at the advised time right.
   const unaccepted = options.allowsMissing ? { ...losses, compacted: [] } : losses;
   if (until?.isExact)
     expectExact(unaccepted, until, point.index === check.point.index ? whole : null);

@@ -168,7 +168,7 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
     const effects = await predictTrim(client, topic ?? DEFAULT_TOPIC, partition, offset);
     if (topic !== undefined && effects.length > 0) {
       const trim = { partition: partition ?? 0, before: offset };
-      // A cluster that cannot count waiting records may need the trim most.
+      // Goes on if the waiting records cannot be counted: such a cluster may need the trim most.
       effects.push(
         ...(await helpersOf(client)
           .predictRemoval({ topic, trim })

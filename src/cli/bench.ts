@@ -29,7 +29,7 @@ const BATCH_MAX = 10_000;
 /** The size limit of one append, so that every cluster accepts it. */
 const APPEND_BYTES_MAX = 1024 * 1024;
 const PROGRESS_EVERY_MS = 200;
-/** Empties the benchmark's topic if the command is killed. */
+/** The retention of the benchmark's topic, which empties it if the command is killed before it cleans up. */
 const OWN_RETENTION_MS = 3_600_000;
 /** What `bench read` appends if there is nothing to read. */
 const FILL = { appends: 32, batch: 2048, size: 256 } as const;

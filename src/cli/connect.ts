@@ -57,7 +57,7 @@ export function findTarget(typed: ClusterFlags): Target {
   return { addresses, ...tls, from, ...(cluster === undefined ? {} : { cluster }) };
 }
 
-/** A flag that asks for TLS counts more than the profile. */
+/** Whether to connect without TLS. Any flag that implies TLS overrides the profile. */
 function isPlaintext(flags: ClusterFlags, profile: LazyProfile): boolean {
   const { plaintext, user, as, certsDir, tlsCaFile, tlsCertFile, tlsKeyFile } = flags;
   if (plaintext === true) return true;

@@ -146,8 +146,8 @@ async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
 }
 
 /**
- * Examines the groups that this command may use. If it cannot, it says so: by a note if that is expected,
- * as after a fault in `found`, or else by a warning.
+ * Examines the groups that this command may see. If it cannot, it prints a note where that is expected,
+ * as after a fault in `found`, and otherwise returns a warning.
  */
 async function ofGroups(
   target: Target,

@@ -94,7 +94,7 @@ export function hintOf(command: string, flags: ClusterFlags): string {
   return [programName(), command, ...given].join(" ");
 }
 
-/** `command` for a name that a client has chosen. One that looks like a flag goes last, after `--`. */
+/** Formats a suggested command with a name that a client chose. A name that looks like a flag goes last, after `--`. */
 export function hintWithName(
   command: string,
   name: string,

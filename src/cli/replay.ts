@@ -36,7 +36,8 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
     ...(flags.group !== undefined && { group: flags.group }),
   };
   const result = await withClient(findTarget(flags), {}, async (client) => {
-    // Letters that arrive while the question is open may name topics that it does not.
+    // Fixes the end offsets first. Letters that arrive during the question may name topics that it did
+    // not list.
     const { partitions } = await client.describeTopic(name, { signal: stop.signal });
     const before = partitions.map(({ endOffset }) => endOffset);
     await warnOfReaders(client, flags, async () => {
@@ -50,7 +51,7 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
           EXIT.interrupted,
         );
       if (!(error instanceof CairnError) || error.facts["offset"] === undefined) throw error;
-      // The library's message names the way on.
+      // The library's message already has the remedy.
       if (error.code === "change-refused" && !("target" in error.facts)) throw error;
       const how =
         "target" in error.facts

@@ -80,7 +80,7 @@ export async function runTopicConfigure(
     throw new CommandError("nothing to change: name a setting, such as --retention 7d", EXIT.usage);
   }
   const topic = await withClient(findTarget(flags), {}, async (client) => {
-    // Scripts that set up new topics need no --yes, because nothing can be lost.
+    // Asks only if the topic has records, so scripts that set up new topics need no --yes.
     const before = await client.describeTopic(name);
     if (offsetsIn(before) > 0) {
       const deletions = await predictConfiguring(client, name, options.settings);

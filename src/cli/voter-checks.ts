@@ -13,13 +13,16 @@ import { askAll, askMember } from "./status.ts";
 const VOTERS_SAFE_MIN = 3;
 
 interface Voters {
-  /** As the leader lists them. */
+  /** The members as the leader lists them. */
   readonly members: ServerStatus["members"];
   readonly names: readonly string[];
   readonly answering: readonly ServerStatus[];
 }
 
-/** Finds none without a leader or the right to ask. The change itself reports what stops it. */
+/**
+ * Asks the cluster for its voters. Finds none without a leader or the right to ask; the change itself
+ * then reports why.
+ */
 async function findVoters(target: Target): Promise<Voters> {
   const all = statusesIn(await askAll(target).catch(() => []));
   const members = all.find(({ role }) => role === "leader")?.members ?? [];
@@ -27,7 +30,7 @@ async function findVoters(target: Target): Promise<Voters> {
   return { members, names, answering: all.filter(({ name }) => names.includes(name)) };
 }
 
-/** Describes the harm if `name` stops voting. A voter that is down protects nothing, so it may go. */
+/** Returns a warning if too few voters remain without `name`. There is none if it is down, and so adds no safety. */
 export async function predictVoterLoss(target: Target, name: string): Promise<string[]> {
   const { names, answering } = await findVoters(target);
   const left = names.filter((each) => each !== name);
@@ -46,9 +49,9 @@ export async function checkListeners(target: Target, name: string, given?: strin
   const address = given ?? members.find((each) => each.name === name)?.address;
   if (shared.length === 0 || address === undefined) return;
   const { status } = await askMember(target, address);
-  // An embedded node reports no version, and no listeners before it is a member.
+  // Skips an embedded node, which has no version, and reports no listeners until it has joined.
   if (status instanceof CairnError || status.version === "") return;
-  // COMPAT 0.7: nor does its agent report those listeners.
+  // COMPAT 0.7: its agents report no listeners before they join, either.
   if (status.featureLevelMax < FEATURE_LEVEL_MAX) return;
   const lacking = shared.filter((listener) => !listListeners(status).includes(listener));
   if (lacking.length === 0) return;

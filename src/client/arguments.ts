@@ -93,7 +93,10 @@ function warnOfUnknownFields(record: object): void {
   }
 }
 
-/** Empty ones need a closer look: a value must be marked, and memory may have been transferred. */
+/**
+ * Whether it is non-empty text or bytes. Empty ones take the slow path: an empty value must be marked
+ * as no tombstone, and an empty buffer may have been detached.
+ */
 function isTextOrBytes(value: unknown): value is string | Uint8Array {
   return (typeof value === "string" || value instanceof Uint8Array) && value.length > 0;
 }

@@ -3,8 +3,8 @@
 export interface Page<Response> {
   readonly response: Response;
   /**
-   * Whether an item with this name is new. COMPAT 0.7: its nodes answer most listings with all items,
-   * also if another node has answered the earlier pages.
+   * Whether an item was not on an earlier page. COMPAT 0.7: its nodes ignore paging for most listings
+   * and return all items, even if another node served the earlier pages.
    */
   isNew(name: string): boolean;
 }

@@ -79,7 +79,7 @@ const CODECS: Readonly<Record<"json" | "text", AsyncCodec<unknown>>> = {
 /** The codec of a table whose topic has none. */
 export const BYTES: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
 
-/** Replacement characters would make one key of different ones. */
+/** The default codec for keys. It refuses invalid UTF-8, because replacement characters would merge different keys. */
 const TEXT_KEYS: AsyncCodec<unknown> = {
   encode: (key) => key as string,
   decode: (bytes) => {
@@ -202,7 +202,10 @@ export class RecordCodecs {
     }
   }
 
-  /** `isLate` is true if a codec's promise was rejected, which may not be the record's fault. */
+  /**
+   * Builds the result for an invalid record. `isLate` means that an async codec rejected, which may not
+   * be the record's fault.
+   */
   #reject(raw: LogRecord, key: unknown, cause: unknown, isLate = false): DecodedRecord {
     const [{ topic }, { partition = 0, offset }] = [this, raw];
     const message = `record ${offset} of ${topic}/${partition}: ${(cause as Error)?.message}`;
@@ -212,7 +215,7 @@ export class RecordCodecs {
   }
 }
 
-/** PERF: makes no promise for a value that is there. */
+/** Like `then`. PERF: it stays synchronous if `given` is no promise. */
 export function andThen<Given, Result>(
   given: Later<Given>,
   next: (value: Given) => Later<Result>,
@@ -226,7 +229,7 @@ function isCodec(codec: AsyncCodec<unknown> | null): boolean {
   return typeof codec?.encode === "function" && typeof codec.decode === "function";
 }
 
-/** The clients of schema registries insist on a Buffer. */
+/** Wraps bytes in a Buffer without a copy, because the clients of schema registries require one. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

@@ -219,8 +219,8 @@ function endpointOf(address: string): Endpoint {
 }
 
 /**
- * The name that grpc-js sends in the handshake, and checks the certificate for.
- * Node.js refuses to send an IP address. With a final dot it does, and the check ignores that dot.
+ * Returns the TLS server name (SNI) that grpc-js sends, and checks the certificate against. Node.js
+ * refuses an IP address there, but accepts one with a trailing dot, which the check ignores.
  */
 function serverNameOf(host: string): string {
   return isIP(host) === 0 ? host : `${host}.`;

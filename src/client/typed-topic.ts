@@ -147,7 +147,7 @@ export class TypedTopic<Value, Input = Value, Key = string> {
     if (!Array.isArray(records)) throw wrong("append", "a list of records", records);
     let at = 0;
     try {
-      // All codecs are called before the first wait, after which the program may change its records.
+      // Calls all codecs before the first await, after which the program may change its records.
       const values: unknown[] = [];
       const begun: Later<EncodedRecord>[] = [];
       for (; at < records.length; at++) {
@@ -245,7 +245,7 @@ function encodeWith(
   part: "key" | "value",
   given: unknown,
 ): Later<Uint8Array> {
-  // A codec that waits may read its bytes later. This copy keeps their class.
+  // Copies the bytes, keeping their class, because an async codec may read them later.
   const own = given instanceof Uint8Array ? Uint8Array.prototype.slice.call(given) : given;
   const place = part === "key" ? "the encoded key" : "the encoded value";
   const check = part === "key" ? keyBytes : bytesOf;

@@ -32,7 +32,7 @@ export class UnfinishedTopic {
   ): Promise<UnfinishedTopic> {
     const request = { name, partitions, settings: { ...settings, [RESTORE_MARK]: restore } };
     const { id } = await ports.call(createTopicCall(request, undefined));
-    // A leader that accepts the mark answers with the id.
+    // Any leader that accepts RESTORE_MARK returns the id.
     return new UnfinishedTopic(ports, name, id as number);
   }
 

@@ -224,7 +224,7 @@ function replay(
   });
 }
 
-// The next two refuse before the question what the cluster would refuse after it.
+// The next two calls refuse early, so the user is not asked to confirm what the cluster would refuse.
 
 async function checkStopped(client: CairnClient, group: string): Promise<void> {
   if ((await client.group(group).describe()).members.length === 0) return;

@@ -112,7 +112,10 @@ export class Monitor {
     this.#sized = new Map(topics.map((topic) => [topic.id, topic]));
   }
 
-  /** Asks the members that were known last, so that an outage shows without the client's retries. */
+  /**
+   * Gets each member's status. It uses the last known members, so an outage shows without waiting for
+   * the client's retries.
+   */
   async #cluster(): Promise<ClusterDetails> {
     const finding = this.#findMembers();
     if (this.#members.length === 0) await finding;
@@ -120,7 +123,7 @@ export class Monitor {
     const members = this.#members;
     const statuses = await Promise.all(members.map(({ address }) => this.#askStatus(address)));
     const answers = statuses.filter((status) => status !== null);
-    // A check that still runs is no problem here: a later status has its result.
+    // Hides a backup check that is still running, because a later status has its result.
     const hidden = [...this.#hidden, "backup-unchecked"];
     const found = answers
       .flatMap(({ findings }) => findings)
@@ -204,7 +207,7 @@ function describeMember(
   if (status === null)
     return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
   const { role, disk, version, kafkaListeners } = status;
-  // The findings have the texts and remedies.
+  // Shows only the codes here. The findings have the texts and remedies.
   const codes = new Set([...problemsOfMember(status)].map(({ code }) => code.replaceAll("-", " ")));
   // A member that does not measure its free space reports 0.
   const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
@@ -212,7 +215,10 @@ function describeMember(
   return { name, address, role, storeBytes, freeBytes, trouble, version, kafkaListeners };
 }
 
-/** Only a second slow answer in a row makes it ask less: a single one has waited for an outage to end. */
+/**
+ * Caches the result of `take`, longer if it is slow. It backs off only after two slow calls in a row,
+ * because a single one has probably waited out an outage.
+ */
 export function sampled<Result>(
   take: () => Promise<Result>,
   restFactor = REST_FACTOR,

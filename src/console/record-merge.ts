@@ -7,7 +7,7 @@ import type { RecordRow } from "./view/model.ts";
 /** A search returns after about so many records, and the page asks it to go on. */
 export const SEARCHED_MAX = 100_000;
 const READS_AT_ONCE = 8;
-/** Reads of offsets without records count for nothing else. */
+/** The most rounds of reads for one page. It bounds reads of offsets without records, which no other limit counts. */
 const ROUNDS_MAX = 100;
 
 /** A place in a partition. */
@@ -17,9 +17,9 @@ export interface Start {
 }
 
 export interface Merged {
-  /** The nearest first. */
+  /** The page's rows, beginning with the nearest to the starts. */
   readonly records: RecordRow[];
-  /** Continues after `records`, with an offset for each start. */
+  /** The offset from which the next page continues, for each start. */
   readonly cursor: readonly number[];
   /** The first read of each partition. */
   readonly firstRuns: readonly Run[];
@@ -81,7 +81,8 @@ function takeRows(heads: readonly Head[], direction: 1 | -1, records: RecordRow[
     const row = run.found[taken]?.row;
     if (row !== undefined) return direction * row.timestampMs;
     if (!run.isCut) return Infinity;
-    // What is still unread can wait for rows of the same millisecond.
+    // Sorts a partition's unread rest behind rows of the same millisecond, so those need no further
+    // read.
     return run.reachedMs === null ? -Infinity : direction * run.reachedMs + 0.5;
   };
   while (records.length < PAGE_RECORDS) {

@@ -23,7 +23,7 @@ export interface Quota {
 
 /** The wanted records that follow or precede a cursor. */
 export interface Run {
-  /** The nearest first, each with the number of records that were searched before it. */
+  /** The matches, nearest to the cursor first, each with the number of records that were searched before it. */
   readonly found: { readonly row: RecordRow; readonly nth: number }[];
   /** By partition: the cursor that continues after the searched records. */
   readonly stops: readonly number[];
@@ -31,7 +31,7 @@ export interface Run {
   readonly reachedMs: number | null;
   readonly searched: number;
   readonly bytes: number;
-  /** There may be more records in this direction. */
+  /** Whether the read stopped early, so that there may be more records in this direction. */
   readonly isCut: boolean;
 }
 

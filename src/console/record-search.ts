@@ -48,7 +48,10 @@ function compile(text: string): RegExp {
   return new RegExp(parts.join(""), "i");
 }
 
-/** Leaves escaped ASCII letters and digits, which no encoder writes, so that no new word arises. */
+/**
+ * Decodes JSON's escapes. Escaped ASCII letters and digits, which no encoder writes, stay, so that no
+ * new word arises.
+ */
 function unescaped(text: string): string {
   return text.replace(ESCAPES, (escaped) => {
     if (escaped.length === 2) return escaped === "\\/" ? "/" : escaped;
@@ -63,7 +66,10 @@ function findLongestWord(text: string): string {
   return words.reduce((best, word) => (word.length > best.length ? word : best), "").toLowerCase();
 }
 
-/** Horspool's search without case, which Buffer lacks. It may take a control character for a digit. */
+/**
+ * Returns a case-insensitive Horspool search, which Buffer lacks. It is only a prefilter: a control
+ * character may match a digit.
+ */
 function sieveFor(word: string): (bytes: Uint8Array) => boolean {
   if (word === "") return () => true;
   const wanted = Buffer.from(word);

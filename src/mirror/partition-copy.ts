@@ -171,7 +171,8 @@ export class PartitionCopy {
     }
     if (!read?.value) return;
     const [copy, original] = [read.value, await this.#recordAt(read.value.offset)];
-    // A mirror's copy has the time of its original as its own, and a restored record has not.
+    // Tells a restored record from a mirrored one: the mirror adds a missing `createdMs`, and a
+    // restore does not.
     if (original === null || original.createdMs !== copy.createdMs) return;
     if (this.#hashOf(original) !== this.#hashOf(copy)) return;
     const what = "one side has the other's records from a backup, and the mirror would repeat them";
@@ -300,7 +301,10 @@ export class PartitionCopy {
   }
 }
 
-/** Keeps the record's time. That also tells workers that a retry is a copy, which may be older than its topic. */
+/**
+ * Sets `createdMs` to the record's timestamp. That also tells workers that a retry is a copy, and may
+ * predate its topic.
+ */
 function withOwnTime(record: ReadRecord): RecordToAppend {
   return { ...record, createdMs: record.createdMs ?? record.timestampMs };
 }

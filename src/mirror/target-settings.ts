@@ -8,7 +8,7 @@ type Settings = Partial<TopicSettings>;
 const compacts = ({ cleanup }: Settings): boolean => cleanup?.includes("compact") === true;
 const expires = ({ cleanup }: Settings): boolean => cleanup !== "compact";
 
-/** The values that replace the source's, because those would make the target delete sooner. */
+/** Returns the settings to use in place of the source's, where those would make the target delete sooner. */
 export function chooseSaferSettings(target: Settings, source: Settings): Settings {
   const safer: { -readonly [Name in keyof Settings]: Settings[Name] } = {};
   const bothCompact = compacts(target) && compacts(source);

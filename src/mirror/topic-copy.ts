@@ -74,7 +74,10 @@ export class TopicCopy {
     this.#partitions = logs.map((log, n) => new PartitionCopy(this.#session, this.#pair, n, log));
   }
 
-  /** Kafka's API lets a compacted topic grow. The copy must follow, because records keep their partition. */
+  /**
+   * Adds partitions at the target, with compaction paused. Kafka's API lets a compacted source grow,
+   * and records keep their partition.
+   */
   #grow(partitions: number): Promise<void> {
     const { name } = this.#pair.to;
     return this.#withoutCompaction({}, () =>
@@ -82,7 +85,7 @@ export class TopicCopy {
     );
   }
 
-  /** Runs `work` while the target has `more` settings and does not compact. Retention does not begin meanwhile. */
+  /** Runs `work` with `more` settings and with compaction paused at the target. Retention does not begin meanwhile. */
   async #withoutCompaction(more: Partial<TopicSettings>, work: () => Promise<void>): Promise<void> {
     const before = this.#settings;
     await this.#configure({ ...before, ...more, ...(before.cleanup !== "delete" && KEEP_ALL) });

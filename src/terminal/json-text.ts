@@ -7,7 +7,7 @@ const DEPTH_MAX = 1000;
 const INVALID = -1;
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a];
 const [OPEN_ARRAY, OPEN_OBJECT] = [0x5b, 0x7b];
-/** A closing bracket or brace is this far after the opening one. */
+/** The distance in ASCII from an opening bracket or brace to its closing one. */
 const TO_CLOSING = 2;
 const ESCAPES = Buffer.from('"\\/bfnrt');
 const SCALAR = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
@@ -54,7 +54,7 @@ function* splitAt(json: Buffer, from: number): Generator<Buffer> {
   }
 }
 
-/** As `skipValue`. PERF: each level of a body is split, and need not be validated again. */
+/** Like `skipValue`, without validation. PERF: each level of a body is split, and was validated once already. */
 function skipValidValue(json: Buffer, from: number): number {
   let [at, depth] = [from, 0];
   do {

@@ -1,5 +1,5 @@
-// Gives each HTTP/2 stream to its method, or refuses it. The call objects of grpc-js would cost more
-// than the node's own work for a small append, copy a large one, and hide their memory.
+// Routes each HTTP/2 stream to its gRPC method, or refuses it. It bypasses the call objects of grpc-js,
+// which cost more than the node's own work on a small append, copy a large one, and hide their memory.
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http2";
 import { status as Status } from "@grpc/grpc-js";
@@ -9,10 +9,10 @@ import type { CallParts } from "./served-call.ts";
 import { StreamingCall } from "./streaming-call.ts";
 import { UnaryCall } from "./unary-call.ts";
 
-/** It does not match gRPC-Web, which has other framing. */
+/** Matches gRPC's content types. It excludes gRPC-Web, whose framing differs. */
 const GRPC_CONTENT_TYPE = /^application\/grpc(?:$|[+;])/;
 
-/** Each method needs a row in the access table. */
+/** Returns the handler that routes streams to `served`. Each method needs a row in the access table. */
 export function dispatchCalls(served: ServedMethods, parts: CallParts): StreamHandler {
   const methods = new Map(Object.entries(served));
   const begin: StreamHandler = (stream, headers) => {

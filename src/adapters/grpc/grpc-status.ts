@@ -80,7 +80,7 @@ function detailsOf(answer: StatusAnswer): StatusDetail[] {
   return details;
 }
 
-/** A text may quote a name of any length, and most clients refuse trailers above 8 KiB. */
+/** Truncates an error text. It may quote a name of any length, and most clients refuse trailers above 8 KiB. */
 function shorten(text: string): string {
   if (Buffer.byteLength(text) <= TEXT_BYTES_MAX) return text;
   return `${Buffer.from(text).toString("utf8", 0, TEXT_BYTES_MAX)}...`;

@@ -11,9 +11,9 @@ import { watchSession } from "../sockets/dead-sockets.ts";
 import { type SessionTimes, startSessionTimers } from "./session-timers.ts";
 
 export interface SessionLimits extends SessionTimes {
-  /** Concurrent calls of one connection. */
+  /** The most concurrent calls on one connection. */
   readonly callsMax: number;
-  /** The requests of all calls that have not begun yet. */
+  /** The byte budget for requests that are still arriving, across all connections. */
   readonly arrivingBytesMax: number;
 }
 
@@ -27,8 +27,8 @@ const SHARES = 32;
 const SESSION_OPTIONS = {
   // Node.js would refuse streams at 10 MB. Cairn's own pools bound the memory.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
-  // Node.js would drop a connection at 33 resets a second, which a client reaches if it leaves its
-  // reads early.
+  // Raises the limit on stream resets. Node.js would drop a connection at 33 a second, which a client
+  // reaches by abandoning reads.
   streamResetBurst: 10_000,
   streamResetRate: 1000,
 };
@@ -66,8 +66,8 @@ export class Http2Sessions {
   }
 
   /**
-   * Lets the client send more before it must wait for the server. The connections share a budget, so a
-   * thousand clients need hardly more memory than a hundred. Each has WINDOW_BYTES_MIN in any case.
+   * Widens a session's flow-control windows. All connections share one budget, so a thousand clients
+   * need hardly more memory than a hundred. Each gets at least WINDOW_BYTES_MIN.
    */
   #widenWindows(session: Http2Session): void {
     const bytes = Math.floor((this.#limits.arrivingBytesMax - this.#windowBytes) / SHARES);
@@ -82,9 +82,8 @@ export class Http2Sessions {
 }
 
 /**
- * Makes one chunk of all that the socket has received so far. Node.js passes these chunks to a new
- * session one by one, and ends the process if one follows a chunk that has destroyed the session, as
- * bytes that are not HTTP/2 do.
+ * Merges the socket's buffered chunks into one. Node.js feeds them to a new session one by one, and
+ * crashes if a chunk follows one that destroyed the session, as bytes that are not HTTP/2 do.
  */
 function joinUnreadChunks(socket: Socket): void {
   if (socket.readableLength > 0) socket.unshift(socket.read(socket.readableLength));

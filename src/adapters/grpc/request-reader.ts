@@ -181,7 +181,7 @@ export class RequestReader implements ArrivingCall {
     else call.finish({ code: Status.UNIMPLEMENTED, details: `${call.path} needs a request` });
   }
 
-  /** Refuses a message that is one too many, too large or unreadable, before its bytes have arrived. */
+  /** Refuses a surplus, oversized or undecodable message from its prefix, before its body has arrived. */
   #refusalOfNext(): SentStatus | null {
     const { path } = this.#call;
     const { length, bytes, isCompressed } = this.#decoder;

@@ -179,8 +179,9 @@ export abstract class ServedCall implements ReadingCall {
 const RESET_AFTER_MS = 1000;
 
 /**
- * Resets a stream whose client goes on after the status, as gRPC's protocol asks. Most clients close it
- * themselves at once. Resetting those too could end the connection, while their frames still arrive.
+ * Resets the stream after a delay if the client keeps sending after the status, as gRPC's protocol
+ * asks. Most clients close it at once, and resetting while their frames still arrive could drop the
+ * connection.
  */
 function resetLater(stream: ServerHttp2Stream): void {
   if (stream.destroyed) return;

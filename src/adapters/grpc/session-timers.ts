@@ -16,9 +16,9 @@ export interface SessionTimes {
   readonly keepaliveAnswerMs?: number;
 }
 
-/** A consumer at the end of the log sends nothing: only pings show whether it is still there. */
+/** The default time between pings. Only they detect a dead consumer that was waiting for records. */
 const KEEPALIVE_MS = 30_000;
-/** On a slow link, a ping waits behind a whole window of records. */
+/** The default timeout of a ping. It is long because on a slow link a ping queues behind a window of records. */
 const KEEPALIVE_ANSWER_MS = 60_000;
 /** How long calls may continue on a connection that has reached its maximum age. */
 const AGE_GRACE_MS = 5_000;
@@ -43,7 +43,7 @@ function closeWhenIdle(session: ServerHttp2Session, idleMsMax: number): void {
 }
 
 function closeWhenOld(session: Http2Session, ageMsMax: number): void {
-  // Clients that have connected together should not return together.
+  // Adds jitter, so that clients that connected together do not reconnect together.
   let timer = startTimer(ageMsMax * (0.9 + 0.2 * Math.random()), () => {
     timer = startTimer(AGE_GRACE_MS, () => session.destroy());
     session.close();
@@ -57,7 +57,7 @@ function keepAlive(session: Http2Session, times: SessionTimes): void {
     if (session.destroyed) return;
     timer = startTimer(keepaliveAnswerMs, () => session.destroy());
     session.ping((error) => {
-      // A session that is closing sends no ping, so it ends like one without an answer.
+      // A closing session cannot ping, so the timeout is left to destroy it.
       if (error !== null || session.destroyed) return;
       clearTimeout(timer);
       timer = startTimer(keepaliveMs, ping);

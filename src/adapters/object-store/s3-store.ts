@@ -97,7 +97,7 @@ export class S3Store implements ObjectStore, RangeStore {
    * refused.
    */
   #isConditional = true;
-  /** The last object that `write` has refused. It shows whether the rule still applies, so that retries upload nothing. */
+  /** The key of the last object that `write` refused for a lifecycle rule. Retries check it instead of uploading. */
   #expiringKey: string | null = null;
 
   private constructor(sdk: Sdk, { bucket, path, endpoint }: S3Place, options: S3Options) {
@@ -187,9 +187,10 @@ export class S3Store implements ObjectStore, RangeStore {
   }
 
   /**
-   * Returns the rule and the date by which the bucket will delete an object, or null. Its answers say
-   * that without a further right. A server other than Amazon's may mean a rule for old versions, which
-   * is harmless, so for an object with versions only a rule that can be read counts.
+   * Returns the lifecycle rule and date by which the bucket will delete an object, or null. It reads
+   * them from the response, which needs no extra permission. Servers other than Amazon's also report
+   * harmless rules for old versions there, so for a versioned object the bucket's configuration must
+   * confirm it.
    */
   async #findExpiry(
     { Expiration: expiry, VersionId: version = "null" }: PutObjectOutput,

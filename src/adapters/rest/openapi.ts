@@ -150,7 +150,7 @@ const RECORDS = asJson({
 });
 const PLACES = asJson({ anyOf: [ref("Place"), object({ records: list(ref("Place")) })] });
 const ONE = asJson(object({ record: ref("Record") }));
-/** The schema is that of each line. */
+/** The content of an NDJSON response. The schema describes one line. */
 const LINES = { "application/x-ndjson": { schema: { anyOf: [ref("Record"), ref("Failure")] } } };
 
 const OPERATIONS: Readonly<Record<Route, Operation>> = {

@@ -10,7 +10,7 @@ import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import { isJson } from "../../terminal/json-text.ts";
 import type { Format } from "./rest-requests.ts";
 
-/** A multiple of three, so that the base64 of the slices can be joined. */
+/** The bytes encoded at a time. It is a multiple of three, so that base64 slices can be concatenated. */
 const SLICE_BYTES = 3 * 64 * 1024;
 
 /** JSON text, or bytes that have yet to be encoded. */
@@ -64,7 +64,7 @@ export class RecordWriter implements ConsumeSink {
       this.#response.setHeader("content-type", "application/x-ndjson");
   }
 
-  /** Null if the socket has taken everything. */
+  /** Writes the pieces with backpressure. Returns a promise only if it must wait for the socket to drain. */
   #send(pieces: Iterator<string>): Promise<void> | null {
     const response = this.#response;
     for (let piece = pieces.next(); !piece.done && !response.destroyed; piece = pieces.next()) {
@@ -123,7 +123,7 @@ function findFormat({ value, isNull, key, headers = [] }: ConsumedRecord, wanted
   const isText = isUtf8(value) && (!key || isUtf8(key)) && headers.every((h) => isUtf8(h.value));
   if (!isText) return "base64";
   if (wanted === "text" || isNull === true) return wanted;
-  // A stored "null" would look like a value that deletes its key.
+  // Sends the stored text "null" as text, because as JSON it would look like a tombstone.
   const isNullText = value.length < 100 && `${asBuffer(value)}`.trim() === "null";
   return isJson(asBuffer(value)) && !isNullText ? "json" : "text";
 }
@@ -161,7 +161,7 @@ function* encodeInPieces(parts: Iterable<Part>): Generator<string> {
 }
 
 function* encodeInSlices({ bytes, format }: Exclude<Part, string>): Generator<string> {
-  // An escape makes six bytes of one.
+  // Text gets smaller slices, because a JSON escape turns one byte into as many as six.
   const sliceBytes = format === "text" ? SLICE_BYTES / 4 : SLICE_BYTES;
   for (let at = 0, end = 0; at < bytes.length; at = end) {
     end = at + sliceBytes;

@@ -11,7 +11,7 @@ export class HttpRefusal {
   readonly status: number;
   readonly error: HttpError;
   readonly headers: Readonly<Record<string, string>>;
-  /** For a batch that was appended in part: the place of each record, or null. */
+  /** For a partly appended batch: each record's partition and offset, or null if it was not appended. */
   readonly records: readonly unknown[] | undefined;
 
   constructor(

@@ -12,7 +12,10 @@ import { type AppendBody, parseAppendBody } from "./rest-json.ts";
 import { BATCH_RECORDS_MAX, isFault, malformed, type Query } from "./rest-requests.ts";
 
 const [LINE_FEED, CARRIAGE_RETURN] = [0x0a, 0x0d];
-/** COMPAT 0.7: it would take this body and ignore the header. It refuses every other request with a key. */
+/**
+ * Refuses a keyed append of the form `{"record":…}`. COMPAT 0.7: its nodes would accept that body and
+ * ignore the header. They refuse every other keyed request.
+ */
 const KEY_WITH_RECORD = malformed(
   'with Idempotency-Key, write {"records":[…]} instead of {"record":…}',
 );
@@ -58,7 +61,7 @@ function parseKey({ headersDistinct }: IncomingMessage): string | undefined | Fa
 function parseValues(body: Buffer, { key, split }: Query): AppendBody | Fault {
   const keyed = key && { key };
   if (split === undefined) {
-    // A caller that has forgotten its body must not overwrite a key.
+    // Refuses an empty body, so that a caller who forgot it does not overwrite a key's value.
     if (body.length === 0) return malformed("the body is empty, and it is the record's value");
     return { records: [{ value: body, ...keyed }], isBatch: false };
   }
@@ -74,7 +77,7 @@ function parseValues(body: Buffer, { key, split }: Query): AppendBody | Fault {
   return { records, isBatch: true };
 }
 
-/** The error of a batch of which only some partitions have taken their records. */
+/** Builds the error for a batch that succeeded in only some of its partitions. */
 function refusePartly(fault: Fault, places: readonly (object | null)[]): HttpRefusal {
   const { status, error } = httpAnswerOf(fault);
   const count = places.filter((place) => place !== null).length;

@@ -37,7 +37,7 @@ export class BodyReader {
   /** The oldest first. */
   readonly #arriving = new Set<Arriving>();
   #bytes = 0;
-  /** Of the bodies that are being decompressed or used. */
+  /** The bytes of the bodies that are being decompressed or used. */
   #heldBytes = 0;
 
   constructor({ bodyBytesMax, bodiesBytesMax, recordBytesMax = bodyBytesMax }: BodyLimits) {
@@ -53,7 +53,7 @@ export class BodyReader {
     return this.#bytes + this.#heldBytes;
   }
 
-  /** Gives the body to `use`. It counts until that ends, because an append may wait for a leader. */
+  /** Reads the body and passes it to `use`. Its memory is counted until `use` ends, which may wait for a leader. */
   async read<Result>(
     request: IncomingMessage,
     response: ServerResponse,

@@ -31,7 +31,7 @@ const BYTE_ORDER_MARK = Buffer.from("\ufeff");
 const NO_BYTES = new Uint8Array(0);
 const NULL = Buffer.from("null");
 
-/** The text of each field's value. */
+/** The raw JSON of each field, by name. */
 type Fields = ReadonlyMap<string, Buffer>;
 
 export interface AppendBody {
@@ -79,7 +79,8 @@ function* parseRecord(json: Buffer, path: string, usual: Format): Steps<NewRecor
   if (isFault(format)) return format;
   const content = parseContent(fields, path, format);
   if (isFault(content)) return content;
-  // Only the value is JSON. A key in quotes would go to another partition than with other clients.
+  // Keys stay text even in the format "json". With quotes they would hash to another partition than
+  // with other clients.
   const keyFormat = format === "json" ? "text" : format;
   const givenKey = findGiven(fields, "key");
   const key = givenKey && parseBytes(givenKey, `${path}.key`, keyFormat);
@@ -161,8 +162,8 @@ function parseBody(body: Buffer, known: readonly string[]): Fields | Fault {
 }
 
 /**
- * Returns null unless it is an object. Refuses an unknown or repeated field, because ignoring a misspelt
- * or misplaced one would store another record.
+ * Splits a JSON object into its fields; null if it is no object. Refuses an unknown or repeated field,
+ * because ignoring a misspelt or misplaced one would store the wrong record.
  */
 function parseFields(json: Buffer, known: readonly string[], path: string): Fields | Fault | null {
   const members = splitObject(json);

@@ -1,4 +1,5 @@
-// The REST endpoints that read records. rest-server.ts has caught up with the leader before.
+// The REST endpoints that read records. rest-server.ts has already caught up with the leader, so they
+// are linearizable.
 
 import type { ServerResponse } from "node:http";
 import type { Fault } from "../../core/base/faults.ts";
@@ -19,8 +20,8 @@ export async function serveRecord(call: RestCall, offset: number): Promise<Outco
   const { target } = place;
   const answer = await service.consume(caller, offset, target);
   if (answer.kind === "fault") return answer.fault;
-  // A record never changes, but its topic can be replaced, and compaction can put a later record
-  // in its place.
+  // The ETag names the topic's id and the record's own offset. A record never changes, but its topic
+  // can be recreated, and after compaction the same URL returns a later record.
   const { cluster } = service;
   const log = target.id ? `${cluster}/${target.id}/${target.partition}` : cluster;
   const tag = cluster === null ? null : `"${log}/${answer.record.offset}"`;
@@ -39,7 +40,7 @@ export async function serveLines(call: RestCall): Promise<Outcome> {
   const status = preconditionOf(request, null);
   if (status !== null) return answerPrecondition(response, status);
   const lines = new RecordWriter(response, caller, query.format);
-  // One record shows whether the answer to GET would begin with an error.
+  // HEAD reads one record, which is enough to tell whether GET would begin with an error.
   const limit = request.method === "HEAD" ? Math.min(query.limit, 1) : query.limit;
   const from = query.from ?? place.startOffset;
   const fault =

@@ -75,7 +75,10 @@ export type Format = (typeof FORMATS)[number];
 
 export const LIMIT_DEFAULT = 1000;
 export const LIMIT_MAX = 1_000_000;
-/** The most records of one request. A record of three bytes takes a hundred times as much memory. */
+/**
+ * The most records in one request. It bounds memory: a record of three bytes takes a hundred times that
+ * once parsed.
+ */
 export const BATCH_RECORDS_MAX = 10_000;
 
 export interface Query {
@@ -95,7 +98,7 @@ const PARSERS: { readonly [Name in keyof Query]-?: (text: string) => Query[Name]
   limit: (text) => parseNumber("limit", text, LIMIT_MAX),
   waitMs: (text) => parseNumber("waitMs", text),
   format: (text) => parseFormat("format", text),
-  // An unset variable of a shell script must not give all records one key.
+  // Refuses an empty key, so that an unset shell variable does not give all records the same one.
   key: (text) => (text === "" ? malformed("key: it is empty") : Buffer.from(text)),
   split: (text) => (text === "lines" ? text : malformed("split: expected lines")),
 };

@@ -24,7 +24,7 @@ export async function topicsJson(service: LogService, caller: Caller): Promise<s
   return `{"topics":[${topics.join()}]}`;
 }
 
-/** The partition of a request to read. The request must name one if the topic has several. */
+/** Finds the partition that a read addresses. The request must name one if the topic has several. */
 export async function findPlace({
   service,
   caller,

@@ -17,7 +17,7 @@ const STATISTICS: Record<string, readonly [string, Statistic]> = {
   p99: ["99th percentile", (micros) => micros.percentile(99)],
 };
 
-/** For the library's own sampling, which cannot be switched off. */
+/** An interval so long that the metrics library never samples. It has no switch for that. */
 export const NO_SAMPLING_MS = 2 ** 31 - 1;
 
 /** A process has one event loop, so all registries share this. */

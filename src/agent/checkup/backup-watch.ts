@@ -38,7 +38,7 @@ export class BackupWatch {
   #spentUntilMs = 0;
   #reusedUntilMs = 0;
   #failures = 0;
-  /** The lifecycle rule that this check has met, if any. */
+  /** The warning about a lifecycle rule that this check has found, if any. */
   #expiring: Warning[] = [];
 
   constructor(backups: WatchedBackups, host: NodeHost, offloaded: DirectStore | null) {

@@ -23,7 +23,7 @@ export interface ConfigFile {
   readonly problems: readonly { readonly what: string; readonly line: number }[];
 }
 
-/** No setting comes near it. The library needs kilobytes for each level. */
+/** The deepest nesting allowed. No setting comes near it, and the parser needs kilobytes for each level. */
 const DEPTH_MAX = 32;
 
 export function parseConfigFile(content: string): ConfigFile {

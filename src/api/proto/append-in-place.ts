@@ -111,7 +111,8 @@ class RecordScan {
     this.#values[2 * this.#count + 1] = this.at;
     const keyFrom = this.at;
     const keyBytes = this.#enter(bytes, RECORD_TAGS.key, end);
-    // The service may have to mark an empty value as data.
+    // Leaves a keyed record with an empty value to the slow path, which may have to mark it as no
+    // tombstone.
     if (valueBytes === 0 && keyBytes !== NONE) return false;
     this.#noteKey(bytes, keyBytes);
     this.at += Math.max(0, keyBytes);

@@ -276,7 +276,7 @@ const MESSAGE_PIECES_MAX = 1024;
 /** `append` is an encoded AppendRequest. */
 export const appendOnceRequest: Codec<{
   readonly idempotencyKey: string;
-  /** In pieces, since protobuf lets a message come in several, to be read as one. */
+  /** The encoded AppendRequest. It is a list because protobuf merges repeated occurrences of a message field. */
   readonly append: readonly Uint8Array[];
 }> = message("AppendOnceRequest", {
   idempotencyKey: text(1),

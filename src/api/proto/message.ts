@@ -12,7 +12,7 @@ export interface Codec<Message> {
   encode(message: Message): Buffer;
   /** Byte fields are views of `bytes`. */
   decode(bytes: Uint8Array): Message | Malformed;
-  /** The same with a step for each value, so that a long message can pause. */
+  /** Like `encode`, but yields after each value, so that a long message can pause. */
   encodeInSteps?(message: Message): Steps<Buffer>;
   decodeInSteps?(bytes: Uint8Array): Steps<Message | Malformed>;
 }
@@ -39,20 +39,20 @@ export interface Field<Value> {
   readonly absent: Value;
   read(reader: MessageReader, before: Value): Value;
   parts(value: Value): readonly Part[];
-  /** For a list. */
+  /** The pausable way to encode a list. */
   partsInSteps?(value: Value): Steps<readonly Part[]>;
 }
 
 /** A field with one value, which is left out when it is proto3's default. */
 export interface Single<Value> extends Field<Value> {
   toWire(value: Value): Wire;
-  /** For a message. */
+  /** The pausable way to encode a nested message. */
   toWireInSteps?(value: Value): Steps<Wire>;
 }
 
 const VARINT = 0;
 const DELIMITED = 2;
-/** In place of a tag: the bytes are whole fields. */
+/** A pseudo-tag for bytes that are already complete fields. */
 const JOINED = 0;
 /** The values of a long list are joined in runs of this many, so that their buffers are short-lived. */
 const JOINED_PARTS = 256;
@@ -222,7 +222,7 @@ export function message<Message extends object>(
   const tags = [...byTag.keys()];
   const required = entries.filter(([, { absent }]) => absent !== undefined);
   const empty = Object.fromEntries(required.map(([key, { absent }]) => [key, absent])) as Message;
-  /** False at the end of the message. */
+  /** Reads the next field into `into`. Returns false at the end of the message. */
   const readField = (reader: MessageReader, into: Message): boolean => {
     const tag = reader.next();
     if (tag === 0) return false;

@@ -108,7 +108,7 @@ export interface TopicRequest {
   readonly partitions: number;
   /** Settings that are left out have their default, or stay as they are. */
   readonly settings: Partial<TopicSettings>;
-  /** In a change: only the topic with this id. */
+  /** Restricts a change to the topic with this id. */
   readonly id?: number;
 }
 
@@ -142,7 +142,7 @@ export interface ReadRequest {
   readonly consistency: Consistency;
   /** Where the read ends, exclusive; null for no end. */
   readonly endOffset: number | null;
-  /** The answer need not have more records. */
+  /** A hint: the response may be cut after this many records. */
   readonly recordsMax?: number;
 }
 

@@ -208,7 +208,7 @@ export class NodeRequests {
     return doneIf(await this.appendControl(caller, control, conditions), "appended");
   }
 
-  /** The same with the node's answer, which has the entry's index. */
+  /** Appends a control entry, and returns the node's full answer, which has the entry's index. */
   appendControl(
     caller: Caller,
     control: Control,
@@ -321,7 +321,7 @@ export class NodeRequests {
     return this.#host?.partition(place) ?? OPENING;
   }
 
-  /** The settings of the topic with this name. Those of an unfinished one need its id. */
+  /** Returns a topic's settings. A topic that is still being restored is found only with its id. */
   settingsOf({ name, id }: Pick<TopicPlace, "name" | "id">): TopicSettings | undefined {
     let found = this.partition({ name, partition: 0 });
     if ("code" in found && id !== undefined) found = this.partition({ name, partition: 0, id });
@@ -353,9 +353,9 @@ export class NodeRequests {
   }
 
   /**
-   * Null if the settings that this leader has now for a topic and the cluster are current. A new or
-   * a deposed leader may lack a change, so it must not refuse records by them without this check.
-   * With `mayFollow`, a follower asks the leader.
+   * Checks with a quorum that the local settings of a topic and the cluster are current; null if they
+   * are. A new or deposed leader may lack a change, so call this before refusing records because of
+   * them. With `mayFollow`, a follower asks the leader.
    */
   async confirmSettings(
     caller: Caller | null,
@@ -446,7 +446,7 @@ export function notLeaderOf({ name, leader, members }: NodeStatus): Fault {
   return { code: "not-leader", leader: known, address };
 }
 
-/** Records without a fencing token get the empty one, so that a fence refuses them. */
+/** Builds an unconditional append. Records get the empty fencing token, so that a fenced partition refuses them. */
 function plainAppend(requestId: RequestId, draft: Draft): ClientRequest {
   return draft.kind === "records"
     ? { kind: "append", requestId, draft, expectedEndOffset: null, fencingToken: "" }

@@ -13,9 +13,9 @@ import type { Clock } from "../../core/ports/clock.ts";
 
 export type { Steps };
 
-/** A slice ends by time, because the cost of a check of rights depends on the operator's model. */
+/** The length of a slice. It is a time and no count, because an access check's cost depends on the Casbin model. */
 const SLICE = millis(10);
-/** The clock is read after this much weight. An item weighs 1, and a step of a conversion its bytes. */
+/** How much work is done between two reads of the clock. An item weighs 1, and a conversion step its bytes. */
 const CLOCK_WEIGHT = 8;
 /** A step of this weight may take a slice by itself, so it gets a turn of its own. */
 export const HEAVY_WEIGHT: number = 128 * 1024;
@@ -23,7 +23,7 @@ export const HEAVY_WEIGHT: number = 128 * 1024;
 /** Runs `task` after the events that are waiting. */
 export type NextTurn = (task: () => void) => void;
 
-/** A result that needed no pause is not a promise, so a pipelined request can go on in order. */
+/** A result, or its promise if the work paused. Staying synchronous keeps pipelined requests in order. */
 export type Sliced<Result> = Result | Promise<Result>;
 
 export class Slices {
@@ -40,7 +40,7 @@ export class Slices {
     this.#itemsMax = itemsMax;
   }
 
-  /** The number of requests that have paused. It grows during a call exactly if that pauses. */
+  /** The number of paused requests. It grows during a call exactly if that call pauses. */
   get waiting(): number {
     return this.#waiting.length;
   }
@@ -57,7 +57,7 @@ export class Slices {
     if (this.#waiting.length > 0) this.#nextTurn(this.#resumeOne);
   };
 
-  /** Runs steps that yield 1 after each item, or before a conversion the bytes that it works on. */
+  /** Runs `steps` in slices. They yield their weight: 1 after an item, or the bytes before a conversion. */
   run<Result>(steps: Steps<Result>): Sliced<Result> {
     const step = this.#runSlice(steps);
     return step.done ? step.value : this.#runRest(steps);
@@ -148,7 +148,7 @@ class Slice {
   }
 }
 
-/** Continues at once if there was no pause. `await` would let a later request overtake. */
+/** Like `then`, but synchronous if `first` is no promise. `await` would let a later request overtake. */
 export function andThen<First, Second>(
   first: Sliced<First>,
   next: (first: First) => Sliced<Second>,
@@ -156,7 +156,7 @@ export function andThen<First, Second>(
   return first instanceof Promise ? first.then(next) : next(first);
 }
 
-/** Gives up the steps, with null, once nobody waits for their result. A retry would run beside them. */
+/** Runs `steps`, but stops with null once the caller is gone. Otherwise its retry would run beside them. */
 export function* untilGone<Result>(
   caller: { readonly isGone: boolean },
   steps: Steps<Result>,

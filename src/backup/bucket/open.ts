@@ -14,7 +14,7 @@ export interface BucketUse {
   readonly signal: AbortSignal;
   /** An operation failed and is tried again. */
   readonly failed: (error: StoreError) => void;
-  /** An object was read that a lifecycle rule will delete. */
+  /** Called when a read shows that a lifecycle rule will delete the object. */
   readonly expires?: ((expiry: string) => void) | undefined;
 }
 

@@ -46,11 +46,11 @@ export interface ScheduledParts {
   readonly isBusy?: (error: unknown) => boolean;
   /** Null while this node cannot be copied. A leader lets the others go first. */
   readonly role: () => "leader" | "other" | null;
-  /** Null unless removed records wait for a backup. */
+  /** Returns the backup that removed records are waiting for, or null. */
   readonly awaited: () => AwaitedBackup | null;
   /** Tells the members that a stored backup has the log up to this entry. False if that has failed. */
   readonly markBackup: (lastIndex: number) => Promise<boolean>;
-  /** Whether the log says that the cluster was started from copies. Its original may need the old backups. */
+  /** Whether the log marks the cluster as a copy. It then deletes no backups, which the original may need. */
   readonly isCopy?: () => boolean;
   readonly notice: (notice: Notice) => void;
   readonly time: ScheduleTime;
@@ -67,9 +67,12 @@ const ROLE_MS = 10_000;
 /** The longest time between two checks of the bucket, and the same while a promotion fails. */
 const POLL_MS = 3_600_000;
 const PROMOTING_POLL_MS = 600_000;
-/** The time between backups while removed records wait. Kafka Streams trims twice a minute. */
+/**
+ * The time between backups while removed records wait. It is not shorter because Kafka Streams trims
+ * twice a minute.
+ */
 const AWAITED_EVERY_MS = 15 * 60_000;
-/** A member that may lack those records lets the others go first for this long. */
+/** How long a member that may lack the removed records waits, so that another one takes the backup. */
 const LACKING_DELAY_MS = 2 * 60_000;
 /** How often a wait looks at the wall clock, and for new removals. */
 const WAKE_MS = 60_000;
@@ -173,7 +176,10 @@ export class ScheduledBackups {
     return node === nodeName || atMs > nowMs + CLOCKS_MS ? 0 : atMs + RUNNING_MS - nowMs;
   }
 
-  /** Marks removed records as backed up if the newest backup of any member has them. Returns false if the mark was not stored. */
+  /**
+   * Marks the removed records as backed up if a backup up to `lastIndex` covers them. False if storing
+   * the mark fails.
+   */
   async #maybeMark(lastIndex: number): Promise<boolean> {
     const { awaited, markBackup } = this.#parts;
     return lastIndex < (awaited()?.index ?? Infinity) || markBackup(lastIndex);

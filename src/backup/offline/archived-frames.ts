@@ -14,11 +14,11 @@ import { type KeptFrames, OfflineLog, OfflineLogError } from "./offline-log.ts";
 import { trialOptions } from "./trial-opening.ts";
 
 export interface FoundFrames extends Pick<KeptFrames, "entries" | "through"> {
-  /** What cannot be read up to `through`. The entries may lie within a gap of one partition. */
+  /** The unreadable ranges up to `through`. One that concerns a single partition may overlap the entries. */
   readonly lost: readonly ArchiveGap[];
 }
 
-/** With `range.only`, it reads the frames of that id, and ignores damage in others. */
+/** Reads the archived frames of a range. With `range.only`, it reads those of that id, and ignores damage in others. */
 export async function* framesOf(
   log: OfflineLog,
   range: ArchiveGap,
@@ -58,7 +58,7 @@ async function nextFrames(
   }
 }
 
-/** The first part of `range` of which nothing can be read. */
+/** Finds the first stretch of `range` that is entirely unreadable. */
 function firstGap(log: OfflineLog, range: ArchiveGap): ArchiveGap | null {
   const corrupt = log.corruptEntries.map(({ index }) => ({ after: index - 1, last: index }));
   const whole = log.archiveGaps.filter(({ only, isUnsound }) => only === undefined && !isUnsound);

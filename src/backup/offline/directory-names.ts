@@ -20,7 +20,7 @@ export function holdsLog(names: readonly string[]): boolean {
   return names.some((name) => isLogFile(name) || [UNFINISHED, FINISHED, REPLACED].includes(name));
 }
 
-/** Whether a node with `require-prepared` refuses a directory. A mount point without its disk looks like this. */
+/** Whether a directory has neither a log nor the mark of `cairn prepare`, like a mount point without its disk. */
 export function isUnprepared(names: readonly string[]): boolean {
   return !holdsLog(names) && !names.includes(PREPARED_FILE);
 }

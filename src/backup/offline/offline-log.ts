@@ -122,10 +122,7 @@ export class OfflineLog {
     return (await finish(this.reading({ kind: "index", index: from }, last))).entries;
   }
 
-  /**
-   * Some of the frames in a range that an archive keeps; the next ones come after `through`. Holes of the
-   * archive are passed, and listed.
-   */
+  /** Reads the next archived frames of a range; the rest follow `through`. It skips holes, and lists them. */
   async frames({ after, last, only }: ArchiveGap, startOf?: StartOf): Promise<KeptFrames> {
     const from = { kind: "kept", after, startOf, only, passesHoles: true } as const;
     const { entries, through = last, holes = [] } = await finish(this.reading(from, last));

@@ -24,7 +24,7 @@ import type { State } from "../../core/state/state.ts";
 import { TRANSACTION_PARTITIONS_MAX } from "../../core/state/transactions/transactions.ts";
 import type { PartitionUse } from "./partition-use.ts";
 
-/** Every first gap has this many offsets, for bursts and wrong clocks. It is 3 % of a 32-bit column. */
+/** The base size of a gap, which covers bursts and wrong clocks. It is 3 % of a signed 32-bit column. */
 const LEAD_OFFSETS = 2 ** 26;
 /** Each second since the backup adds this many offsets, or a multiple of the partition's peak rate. */
 const RATE_MIN = 1000;
@@ -38,13 +38,13 @@ const TRANSACTIONAL_ID = "cairn-restore";
 export interface GapSizes {
   /** The operator's size for every gap; 0 leaves none. */
   readonly fixed?: number | undefined;
-  /** In place of LEAD_OFFSETS, for the simulator. */
+  /** Overrides LEAD_OFFSETS, for the simulator. */
   readonly lead?: number | undefined;
 }
 
-/** The last that is known of the lost cluster. */
+/** The latest known state of the lost cluster, and its time. */
 export interface LastKnown {
-  /** It is later than the new log's state after a restore to a time. */
+  /** After a restore to a time, this is newer than the new log's state. */
   readonly state: State;
   readonly timeMs: number;
 }
@@ -53,7 +53,7 @@ export interface OffsetGaps {
   readonly spans: readonly PartitionSpan[];
 }
 
-/** `state` is that of the new log, and `use` has seen its entries. */
+/** Computes each named partition's gap. `state` is that of the new log, and `use` has seen its entries. */
 export function planGaps(
   state: State,
   use: PartitionUse,
@@ -64,7 +64,8 @@ export function planGaps(
   if (fixed === 0) return { spans: [] };
   const spans = state.topics.all.flatMap(({ name, partitions, createdIndex }) => {
     const later = last.state.topics.get(name);
-    // A topic that was deleted later has left no end.
+    // Counts from the new log's time if the topic was deleted later, because its last end offset is
+    // unknown.
     const sinceMs = later?.createdIndex === createdIndex ? last.timeMs : state.committed.timestamp;
     const lead = Math.min(leadMax, computeLeadLimit(last.state, sinceMs));
     const seconds = Math.max(1, (nowMs - sinceMs) / 1000);
@@ -83,8 +84,9 @@ export function planGaps(
 }
 
 /**
- * A cluster that was itself restored earns its lead as it runs, at half the least rate. So its own restores
- * stay below a later return to the first backup, and the other half is room for the records between them.
+ * Caps the base size of the gap if the lost cluster was itself restored. The cap grows with its age, at
+ * half of RATE_MIN, so its own restores stay below a later restore of the first backup. The other half
+ * is room for the records between them.
  */
 function computeLeadLimit({ committedMembership: { founding } }: State, timeMs: number): number {
   if (founding === undefined || founding.madeOf === null) return Infinity;
@@ -93,7 +95,7 @@ function computeLeadLimit({ committedMembership: { founding } }: State, timeMs: 
   return (RATE_MIN / 2) * seconds;
 }
 
-/** The entries of the gaps, which follow `before`. They keep its time, so no clock moves log time. */
+/** Yields the entries for the gaps, which follow `before`. They reuse its timestamp, so log time does not move. */
 export function* draftGaps({ spans }: OffsetGaps, before: LogPoint): Generator<Draft> {
   const { timestamp, term } = before;
   let index = before.index;
@@ -104,7 +106,7 @@ export function* draftGaps({ spans }: OffsetGaps, before: LogPoint): Generator<D
   }
 }
 
-/** A transaction has one marker in each of its partitions, so a wide gap takes several. */
+/** Splits the gaps into transactions. Each has one marker per partition, so a wide gap takes several. */
 function* sliceIntoTransactions(spans: readonly PartitionSpan[]): Generator<PartitionSpan[]> {
   for (let left = spans; left.length > 0;) {
     const firsts = left.map((span) => ({

@@ -28,7 +28,7 @@ export class PartitionUse {
     }
   }
 
-  /** Records a second, in the partition's busiest hour. */
+  /** Returns the records per second of the partition's busiest hour. */
   peakRate(id: PartitionId): number {
     return (this.#partitions.get(id)?.recordsMax ?? 0) / HOUR_SECONDS;
   }

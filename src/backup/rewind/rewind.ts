@@ -269,7 +269,8 @@ export class Rewind {
       startOffset,
       fence,
       producers: producersOf(nearest.producers),
-      // The key of an append after the cut would make its repeat pass for a duplicate.
+      // Drops the idempotency keys of appends after the cut, or their retries would be taken for
+      // duplicates.
       keys: nearest.keys?.filter(
         ({ partition, offset, index }) =>
           index <= this.#point.index && offset < (partitions.get(partition)?.endOffset ?? 0),
@@ -328,7 +329,7 @@ export class Rewind {
     return { topics: [...topics.values()], nextPartition: Math.max(nextId, endId) };
   }
 
-  /** Marks a topic of the later state as unfinished again, if its restore ended after the cut. */
+  /** Marks a topic from the later state as unfinished again if its `restore-topic` finished after the cut. */
   #markedAsThen(topic: Topic): Topic {
     const end = this.#changes.find(({ control }) => {
       const change = control?.kind === "topic" ? control.change : null;

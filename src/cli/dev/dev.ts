@@ -42,7 +42,7 @@ export interface DevFlags {
   readonly fresh?: boolean;
   /** The first port, or true for the usual one. */
   readonly kafka?: string | true;
-  /** As `kafka`. */
+  /** The first port for REST, or true for the default one. */
   readonly rest?: string | true;
   readonly set?: readonly string[];
   readonly startAgain?: boolean;
@@ -148,7 +148,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
   }
 }
 
-/** The address of each member for a flag that gives the first port. `taken` are those of other flags. */
+/** Returns each member's address, given a flag with the first port. `taken` has the addresses of other flags. */
 async function findListeners(
   flag: string,
   given: string | true | undefined,
@@ -299,7 +299,7 @@ async function printLines(cluster: LocalCluster, shown: Shown): Promise<void> {
   for (const line of lines) await output.line(line);
 }
 
-/** The command curl with the certificate that the profile uses by default. */
+/** Returns a curl command with the profile's default certificate. */
 function curlOf({ ca, subjects, as }: TlsProfile): string {
   const flags = Object.entries({ cacert: ca, ...subjects[as] }).map(
     ([flag, file]) => `--${flag} ${quoted(path.relative(process.cwd(), file))}`,

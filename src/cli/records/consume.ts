@@ -45,7 +45,7 @@ export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
 const ANSWER_MS = 5_000;
 /** Collects this many bytes before a write. Received records never wait for later ones. */
 const CHUNK_BYTES = 64 * 1024;
-/** The time for the reader of a pipe to leave during a batch. At the first one, it may still be starting. */
+/** How long to wait for a pipe's reader to exit before the first commit. It may still be starting then. */
 const FIRST_LEAVE_MS = 500;
 const LEAVE_MS = 10;
 
@@ -79,7 +79,8 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
           format,
           signal,
         );
-        // A script would drop the output after a failure, although the group has moved on.
+        // Reports success once the group has committed, because a script would drop the output of a
+        // failed run.
         isComplete = true;
       } else {
         const wanted = { place, until, last, count, follow, partition };
@@ -125,7 +126,7 @@ interface Span {
   readonly from: number | undefined;
 }
 
-/** How the cluster is asked for what is wanted. */
+/** The read that is sent to the cluster for a `Wanted` selection. */
 interface Asked extends Omit<Wanted, "follow"> {
   /** Whether the read waits for new records. */
   readonly isOpen: boolean;
@@ -149,7 +150,7 @@ async function findSpan(
     topic === undefined
       ? await spanOf(client, asked, signal)
       : await topicSpanOf(client, topic, asked, signal);
-  // PERF: a generator in between slows a plain read.
+  // PERF: returns the read unwrapped if nothing is filtered, because another generator slows it.
   if (!skips && typeof until !== "number") return span;
   return {
     read: (rest) => select(span.read(rest), place, until, count),
@@ -338,7 +339,7 @@ function isPipe(fd: number): boolean {
 /** Collects pieces for standard output. */
 class Chunk {
   readonly #output: Output;
-  /** Whether `write` keeps the last byte for `end`. */
+  /** Whether `write` holds back the last byte until `end`. */
   readonly #keepsLast: boolean;
   #pieces: Uint8Array[] = [];
   #bytes = 0;
@@ -369,8 +370,8 @@ class Chunk {
   }
 
   /**
-   * Resolves when the system has taken all. A pipe takes more than a reader such as `head` wants, and
-   * only a later write shows that the reader has gone. So the last byte can follow after a pause.
+   * Flushes the output, optionally pausing before the last byte. A pipe buffers more than a reader such
+   * as `head` wants, and only a later write shows that the reader has gone.
    */
   async end(pauseMs: number): Promise<void> {
     if (pauseMs > 0 && this.#bytes > 0) {

@@ -75,7 +75,7 @@ export class GroupExport {
     return this.#ends.length;
   }
 
-  /** A partition stops at its first record that is not before `until`, so that the group skips none. */
+  /** Yields the new records. Each partition stops at its first record at or after `until`, so the group skips none. */
   async *read(
     until: Until,
     count: number | null,

@@ -27,7 +27,8 @@ export async function loadPartitionChoice(
   const { partitions, settings } = await client.describeTopic(topic, { signal });
   const count = partitions.length;
   const isCompacted = settings.cleanup !== "delete";
-  // A key that is in two partitions keeps an old value, and the line does not say where writers go on.
+  // In a compacted topic, the line's partition must match its key's. A key in two partitions would keep
+  // an old value, and the line does not say which one the producers use.
   const mustAgree = isCompacted && flags.partitionBy === undefined;
   return ({ partition, key, value, isNull }) => {
     if (isCompacted && value.length === 0 && isNull === undefined) return OLD_TOMBSTONE;

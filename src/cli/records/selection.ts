@@ -5,10 +5,10 @@ import type { ReadRecord } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Place, placeOf } from "../../terminal/notation/place.ts";
 
-/** A record's time may be this much after its append. Kafka's producers are refused beyond it, by default. */
+/** How far a record's timestamp may be ahead of its append. By default, Kafka's producers are refused beyond this. */
 const AHEAD_MS_MAX = 3_600_000;
 
-/** The first place that is not printed. */
+/** The exclusive end of the output. */
 export type Until = Exclude<Place, "begin">;
 
 export function parseUntil(text: string, from: Place, nowMs: number): Until {
@@ -29,7 +29,7 @@ export function isBefore({ offset, timestampMs }: ReadRecord, until: Until | nul
   return !(until instanceof Date) || timestampMs < until.getTime();
 }
 
-/** Whether `select` may leave out a record and go on. */
+/** Whether `select` filters by time, and so may skip records in the middle of a read. */
 export function skipsRecords(from: Place, until: Until | null): boolean {
   return from instanceof Date || until instanceof Date;
 }

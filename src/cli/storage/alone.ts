@@ -1,5 +1,5 @@
-// Refuses a restore beside running members. A pod whose values still ask for a restore would otherwise
-// answer the loss of its volume with a second cluster, behind the same Service.
+// Refuses a restore while other members run. Otherwise a pod whose values still have `restore` would,
+// on losing its volume, start a second cluster behind the same Service.
 
 import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
@@ -20,7 +20,7 @@ export async function checkAlone(name: string, ownAddress: string | undefined): 
   throw new CommandError(`--alone-in: ${why}; ${remedy}`);
 }
 
-/** A name without machines does not resolve. */
+/** Looks up a name's addresses. A failure counts as none, because a name without machines does not resolve. */
 function resolve(name: string): Promise<readonly { readonly address: string }[]> {
   return lookup(name, { all: true }).catch(() => []);
 }

@@ -72,7 +72,7 @@ export interface BucketBackupParts {
   /** Called with the bytes that were received; resolves when more may come. */
   readonly received: (bytes: number, head: BackupHead) => Promise<void>;
   readonly signal: AbortSignal;
-  /** The bucket is the members' backup-to, so their settings already keep what the backup refers to. */
+  /** Set if the bucket is the members' backup-to. Their settings then already keep the backup's offloaded objects. */
   readonly isScheduled?: boolean;
 }
 

@@ -164,7 +164,8 @@ async function copyObjects(
 async function targetOf(client: CairnClient, topic: string, partitions: number) {
   const target = await client.describeTopic(topic).catch(async (error: unknown) => {
     if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
-    // A guess could move keys to other partitions, or let the cluster's retention delete the records.
+    // Does not create the topic: guessed settings could move keys to other partitions, or let retention
+    // delete the records.
     throw new CommandError(
       [
         `the topic ${topic} does not exist, and the objects do not say how many partitions and which retention it had`,

@@ -202,7 +202,8 @@ export async function runRestore(
     flags.allowMissing === true ? [] : shortfallOf(restored, untilOf(flags.until)).mayBeLost;
   const restored = await restore(from, directory, flags, (log) => {
     warnOf(log);
-    // A second run would find the log and succeed, as when Kubernetes restarts a failed container.
+    // Fails before the log is written. Otherwise a second run, as when Kubernetes restarts the
+    // container, would find the log and succeed.
     if (ifEmpty === true) failIfIncomplete(findUnaccepted(log), `${directory} was left empty`);
   });
   await printRestored(restored, flags);

@@ -94,7 +94,7 @@ export class Trial {
     rmSync(this.#dataDir, REMOVAL);
     this.#address = `${HOST}:${(await findFreePorts(1))[0]}`;
     const { until: _, ...flags } = this.#flags;
-    // Nothing is appended to a trial, so it needs no gap.
+    // Skips no offsets, because nothing is appended to a trial.
     const own = { nodeName: NAME, address: this.#address, production: false, offsetGap: "0" };
     return restore(from, this.#dataDir, { ...flags, ...own, ...(until && { until }) });
   }

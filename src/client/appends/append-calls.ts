@@ -42,7 +42,7 @@ interface Queued {
 const PATH = RPC.AppendBatches.path;
 /** Further batches wait here, where the time of their attempt does not run yet. */
 const CALLS_MAX = 8;
-/** The same behind a proxy that refuses joined calls, where each batch needs a call. */
+/** The limit on calls behind a proxy that refuses joined calls, where each batch needs its own. */
 const SINGLE_CALLS_MAX = 128;
 
 export class AppendCalls {
@@ -63,7 +63,7 @@ export class AppendCalls {
     });
   }
 
-  /** A new connection may take another way to the server. */
+  /** Allows joined calls again, because a new connection may not pass the same proxy. */
   reconnecting(): void {
     this.#mayJoin = true;
   }

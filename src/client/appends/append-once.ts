@@ -37,7 +37,8 @@ export async function appendOnce(
   let isPartlyDone = false;
   const attempt: typeof call.attempt = (...where) =>
     call.attempt(...where).catch((error: unknown) => {
-      // COMPAT 0.7: it lacks the method. The cluster cannot have the level while such a member runs.
+      // COMPAT 0.7: its nodes lack this RPC. While one is a member, the cluster cannot have feature
+      // level 6 anyway.
       if (isUnimplemented(error)) throw lackOfKeys("an idempotency key");
       isPartlyDone ||= error instanceof CairnError && "appended" in error.facts;
       throw error;

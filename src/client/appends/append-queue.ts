@@ -21,7 +21,7 @@ function ignore(): void {}
 /** Gets the outcome of an append, once. */
 export interface AppendWaiter {
   resolve(result: AppendResult): void;
-  /** Also gets the copy of the records, since the program may have changed its own. */
+  /** Fails the append. It gets the client's copy of the records, since the program may have changed its own. */
   reject(error: CairnError, records: EncodedRecords): void;
 }
 

@@ -10,10 +10,10 @@ import {
 import type { AppendRequest } from "../../api/proto/rpc-messages.ts";
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 
-/** PERF: records of this size get room for the rest of a request, so they are not copied again. */
+/** PERF: from this size on, the copy has spare room for a request's other fields, and is sent without another copy. */
 const LARGE_BYTES = 8 * 1024;
 const ROOM_BYTES = 512;
-/** A record takes at most this much more in the log than in a request. */
+/** The most by which a record is larger in the log than in a request. */
 const ROW_BYTES = 12;
 
 export class EncodedRecords {
@@ -44,7 +44,10 @@ export class EncodedRecords {
     return decodeRecords(this.#memory, count);
   }
 
-  /** Encodes an AppendRequest with all these records. It may overwrite an earlier one of them. */
+  /**
+   * Encodes an AppendRequest with all these records. It may reuse their buffer, and so overwrite an
+   * earlier request.
+   */
   static request(
     all: readonly EncodedRecords[],
     fields: Omit<AppendRequest, "records" | "gzip">,

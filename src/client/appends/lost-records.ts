@@ -172,7 +172,10 @@ export async function expectedSequence(
   return 0;
 }
 
-/** "kept" also when the record cannot be read, or was trimmed. "absent": its offset has no record. */
+/**
+ * Checks whether the log still has an acknowledged record. It is "absent" if its offset has no record,
+ * and counts as "kept" if it cannot be read or was trimmed.
+ */
 async function findRecord(
   routes: Routes,
   timeoutMs: number,
@@ -184,7 +187,7 @@ async function findRecord(
     const call = readBatchCall(from, "leader", undefined, topic);
     const { batches } = await ask(routes, timeoutMs, call);
     const [batch] = batches;
-    // The log reaches beyond the mark, so a gap, compaction or an open transaction hides it.
+    // The log extends beyond this offset, so a gap, compaction or an open transaction hides the record.
     if (batch === undefined || batch.offset > mark.offset) return "absent";
     const records = recordsOfBatch(batch.codec === 0 ? batch : decompress(batch));
     if (records instanceof Malformed) return "kept";

@@ -13,7 +13,7 @@ export class AppendCount {
 export class OpenAppends {
   #current = new AppendCount();
   #earlier: Promise<void> = Promise.resolve();
-  /** How many counters before the current one have open appends. */
+  /** How many earlier counters still have appends in flight. */
   #earlierOpen = 0;
 
   get hasOpen(): boolean {

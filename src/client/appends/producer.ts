@@ -130,7 +130,7 @@ const ABORTED_WITH_UNKNOWN_OUTCOME = unknownOutcome(
 );
 const NOBODY_WAITS = new CairnError("cancelled", "nobody waits for it", { facts: UNSENT });
 
-/** By default, a log knows an idle producer for this long. One that it does not know sooner was lost with its records. */
+/** The default expiry of an idle producer. One that the log forgets sooner was lost with its records. */
 const REMEMBERED_MS = 24 * 3_600_000;
 
 export class Producer {

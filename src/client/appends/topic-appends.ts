@@ -76,7 +76,8 @@ export class TopicAppends {
     if (given.length === 0) throw new CairnError("malformed", "append: at least one record");
     const known = this.#known();
     if (known !== null) return this.#appendTo(known, given, options);
-    // The producers copy them, unless they must wait here first.
+    // Copies the records here, because they must wait for the topic's metadata. Otherwise the producers
+    // copy them.
     const records = copyRecords(given);
     const lookup = this.#lookedUp(records, options.signal);
     return lookup.then((layout) => this.#appendTo(layout, records, options));
@@ -222,7 +223,7 @@ class PartOutcomes {
     this.#reject = reject;
   }
 
-  /** Keeps the list. */
+  /** Adds the result of one part, and settles the append after the last. It takes ownership of the array. */
   add(appended: PartitionAppend[]): void {
     if (this.#appended === NOTHING) this.#appended = appended;
     else this.#appended.push(...appended);

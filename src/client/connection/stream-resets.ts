@@ -6,9 +6,9 @@ import type { Http2Session } from "node:http2";
 import { type TransportCall, transportCallOf } from "./transport-call.ts";
 
 const PROBE_EVERY_MS = 50;
-/** For so many probes after a reset, frames of its stream may still arrive. */
+/** How many probes follow a reset. Frames of the stream may still arrive for that long. */
 const PROBES = 40;
-/** The connection has ended if so many probes in a row were not written. */
+/** The connection counts as dead once this many probes in a row were not written. */
 const UNWRITTEN_MAX = 2;
 
 /** How many probes are left for each connection that is watched. */
@@ -24,7 +24,10 @@ export function cancelCall(call: { cancel(): void }): void {
   probesLeft.set(session, PROBES);
 }
 
-/** Each probe is one more byte of window, a frame that every server and proxy accepts. */
+/**
+ * Probes a session after a reset, and closes it if it is stuck. A probe is a WINDOW_UPDATE of one byte,
+ * which every server and proxy accepts.
+ */
 function watch(session: Http2Session, transport: TransportCall["transport"]): void {
   let [bytesWritten, unwritten] = [-1, 0];
   const probing = setInterval(() => {
@@ -50,7 +53,7 @@ interface Handle {
   readonly _parent?: Handle;
 }
 
-/** False while a slow peer holds up the writes, and if Node.js does not tell. */
+/** Whether the socket has no pending writes. False during backpressure, or if Node.js does not expose the queue. */
 function isWriteQueueEmpty(socket: object): boolean {
   const handle = (socket as { readonly _handle?: Handle | null })._handle;
   return (handle?._parent ?? handle)?.writeQueueSize === 0;

@@ -13,7 +13,7 @@ import type { CreateTopicOptions, Topics } from "../topics.ts";
 import { causesText, codeText, errorText, stackText } from "../workers/error-texts.ts";
 import type { LetterCounter } from "./letter-count.ts";
 import { withDeadHeaders } from "./letter-headers.ts";
-import { keepWaiting, LETTERS_CREATION } from "./waiting-topics.ts";
+import { exemptFromRetention, LETTERS_CREATION } from "./waiting-topics.ts";
 
 const RETRY_PAUSE_MS = 500;
 /** For a request that gRPC refuses before the node can name its limit. */
@@ -29,7 +29,7 @@ const ABORTED: ReadonlySet<string> = new Set([
 export interface Original {
   readonly topic: string;
   readonly partition: number;
-  /** Tells the topic from an earlier one of its name. OLD DATA 0.4: its retries and letters have none. */
+  /** Distinguishes the topic from a deleted one of the same name. OLD DATA 0.4: its retries and letters have none. */
   readonly partitionId?: number | undefined;
   readonly record: LogRecord;
   readonly attempts: number;
@@ -59,7 +59,7 @@ export async function openDeadLetters(
 ): Promise<DeadLetters> {
   const { topics, time } = client;
   const { name } = counter;
-  await keepWaiting(topics, name, signal).catch(async (error: CairnError) => {
+  await exemptFromRetention(topics, name, signal).catch(async (error: CairnError) => {
     if (error.code !== "unknown-topic") throw error;
     await topics.create(name, { ...LETTERS_CREATION, signal });
   });
@@ -138,7 +138,7 @@ export async function moveRecord(
         if (await maybeRaiseLimit(topics, name, record, failure)) continue;
       }
       if (failure.code === "record-too-large" && sent !== shorter) {
-        // The letter of a letter has two stacks.
+        // Retries with the shorter form. A dead letter that has failed again carries two stack traces.
         sent = shorter;
         continue;
       }

@@ -18,7 +18,7 @@ export type Outcome = "replayed" | "discarded";
 
 const OUTCOME_HEADER = "cairn-outcome";
 const TOMBSTONES_MAX = 1000;
-/** So many offsets may be the gap of a restore. Reading tells, if fewer letters than this wait. */
+/** A range of this many offsets may be a restore's gap, so up to as many letters are read to count them. */
 const GAP_OFFSETS_MIN = 1000;
 
 export class LetterProgress {
@@ -107,7 +107,10 @@ export class LetterProgress {
     return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
   }
 
-  /** Known for a letter that was retried or discarded by itself, until its key is deleted and compacted. */
+  /**
+   * Returns the outcome of a letter that was retried or discarded singly. It is known until its key is
+   * compacted away.
+   */
   findOutcome({ partition, offset }: Place): Outcome | undefined {
     return this.#outcomes.get(this.keyOf(partition, offset));
   }
@@ -140,7 +143,7 @@ export class LetterProgress {
     return Math.max(0, end - first - singles.length);
   }
 
-  /** Counts the letters of a partition that wait before `end`. Many are counted by their offsets. */
+  /** Counts a partition's waiting letters before `end`. A large count is estimated from offsets. */
   async countLetters(partition: number, end: number): Promise<number> {
     const from = this.#firstOf(partition);
     const offsets = this.countWaiting(partition, from, end);

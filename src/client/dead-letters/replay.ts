@@ -108,7 +108,7 @@ interface Letter {
   readonly topic: string | null;
   readonly partition: number | undefined;
   readonly isDuplicate: boolean;
-  /** Equal for two letters of the same record and target, unless their `partitionId` differs. */
+  /** The key for deduplication: equal for letters of the same record and target, unless their `partitionId` differs. */
   readonly identity: string;
   readonly partitionId: number | undefined;
 }
@@ -135,8 +135,8 @@ const TIMEOUT_MS = 10_000;
 /** Duplicates are recognised among this many letters. */
 const IDENTITIES_MAX = 100_000;
 /**
- * These errors concern a letter or its topic. Any other error ends the replay, also with `skipRefused`.
- * So does "change-refused": such a letter only needs an option, and must not be given up for good.
+ * The errors that concern one letter or its topic. Any other ends the replay, even with `skipRefused`.
+ * So does "change-refused": that letter only needs an option, and must not be skipped permanently.
  */
 const REFUSALS: ReadonlySet<string> = new Set([
   "change-refused",
@@ -154,7 +154,7 @@ export class Replay {
   readonly #call: keyof typeof OPTIONS;
   readonly #to: string | undefined;
   readonly #group: string | undefined;
-  /** Whether each letter goes to the retry topic of its group. */
+  /** Whether each letter goes to the retry topic of the group that failed. */
   readonly #isForGroup: boolean;
   /** The topics that a group reads, by its name. */
   readonly #topicsRead = new Map<string, readonly string[]>();
@@ -337,9 +337,9 @@ export class Replay {
   }
 
   /**
-   * A crash before the commit of its record leaves two letters, and so do two groups that fail, if
-   * their target is the same. Null if
-   * the letter does not belong in the retry topic.
+   * Builds a record's letter, with its target and whether it is a duplicate. Duplicates come from a
+   * crash before the source's commit, or from two groups that fail with the same target. Null if the
+   * letter does not belong in the retry topic.
    */
   async #letterOf(record: TopicRecord, chunk: readonly Letter[]): Promise<Letter | null> {
     const origin = originOf(record);
@@ -466,7 +466,7 @@ export class Replay {
     });
   }
 
-  /** Rejects if the group would not get the record. So a forged letter creates no topic. */
+  /** Rejects if the group would not get the record, so that a forged letter cannot create a retry topic. */
   async #checkGroup(group: string, source: string): Promise<void> {
     const read = await this.#findTopicsRead(group).catch((error: CairnError) => {
       if (error.code !== "group-not-found") throw error;
@@ -485,7 +485,7 @@ export class Replay {
     throw new CairnError("change-refused", `${why}; ${remedy}`);
   }
 
-  /** A dry run lists the targets, so `allowTopics` may name those as well as the sources. */
+  /** Rejects a source that the caller has not allowed. A dry run lists targets, so `allowTopics` may name those too. */
   async #checkAllowed(source: string, target: string): Promise<void> {
     const isNamed =
       this.#allowed.has(source) || this.#allowed.has(target) || this.#name === `${source}-dead`;

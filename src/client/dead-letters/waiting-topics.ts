@@ -1,5 +1,5 @@
-// Keeps the records of topics in which work waits: dead letters and retries. Their group has committed
-// the originals, so whatever deletes a waiting copy loses the record. No default of the cluster applies.
+// Protects retry and dead-letter topics from the cluster's default retention and compaction. The group
+// has committed the originals, so deleting a waiting copy loses the record.
 
 import type { TopicSettings } from "../../core/entries/topics.ts";
 import { CairnError } from "../errors.ts";
@@ -14,10 +14,10 @@ export const KEEPING_ALL: Partial<TopicSettings> = {
 export const LETTERS_CREATION: CreateTopicOptions = { settings: KEEPING_ALL, ifMissing: true };
 
 /**
- * Makes an existing topic independent of the cluster's retention. A limit that its owner has set stays.
- * Rejects if the topic is compacted, or if the cluster's limit applies and this client may not lift it.
+ * Exempts an existing topic from the cluster's retention; the topic's own limits stay. Rejects if the
+ * topic is compacted, or if the cluster's retention applies and this client may not lift it.
  */
-export async function keepWaiting(
+export async function exemptFromRetention(
   topics: Topics,
   name: string,
   signal: AbortSignal,

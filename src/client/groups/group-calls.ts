@@ -166,7 +166,7 @@ export class ConsumerGroup {
     const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
     const { signal } = stop;
     const client = this.#client;
-    // Dead letters return to this group alone, through a retry topic.
+    // `deadLetter` needs retry topics too, because replayed letters return through one.
     const hasRetries = retryDelaysMs !== undefined || deadLetter !== undefined;
     const retries = hasRetries ? new RetryTopics(client, group, policy, signal) : null;
     const counter = deadLetter === undefined ? null : new LetterCounter(client, deadLetter);
@@ -216,7 +216,7 @@ export class ConsumerGroup {
     const closed = Promise.allSettled([ended])
       .then(() => Promise.all([retries?.close(names), counter?.close()]))
       .then(() => ended);
-    // Simulated processes share their modules.
+    // Never in the simulator, whose processes share the module that handles signals.
     const isUnattended = !options.signal && !options.stopOn && !client.time.isSimulated;
     await (isUnattended ? stopBeforeExit(stop, closed) : closed);
   }
@@ -472,7 +472,7 @@ export async function* describeGroups(
       hasAll = true;
     } else for (const topic of wanted) await lookUp(topic);
     for (const group of groups) {
-      // An unfinished group that was deleted meanwhile is left out.
+      // Joins a group that spans pages. If it was deleted between them, it is left out.
       const gathered = gatherGroup(group, unfinished?.name === group.name ? unfinished : undefined);
       unfinished = nextPartition > 0 && group.name === next ? gathered : undefined;
       if (unfinished === undefined) yield describeGroup(gathered, bounds);
@@ -480,7 +480,10 @@ export async function* describeGroups(
   }
 }
 
-/** The topics that were not looked up yet, or in which a group has passed the end that was. */
+/**
+ * Finds the topics whose bounds must be fetched: unknown ones, and those where a group's offset exceeds
+ * the cached end.
+ */
 function findStaleTopics(groups: readonly ListedGroup[], bounds: BoundsByTopic): Set<string> {
   const stale = new Set(groups.flatMap(({ topics }) => topics.filter((name) => !bounds.has(name))));
   for (const { partition: place, offset } of groups.flatMap(({ offsets }) => offsets)) {

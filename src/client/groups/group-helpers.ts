@@ -26,7 +26,7 @@ import {
 type Until = { readonly signal?: AbortSignal };
 /** Returns the offset before which a change affects a partition. */
 type EndOf = (partition: number) => number;
-/** "settled": it waits no more, and nothing else is known. */
+/** Returns the state of a retry or dead letter. "settled" means that it no longer waits, for an unknown reason. */
 export type StateLookup = (place: Place) => "waiting" | "settled" | Outcome;
 
 interface RemovalPlan {
@@ -186,7 +186,10 @@ export class GroupHelpers {
     return (await this.#plan(removal, {})).effects;
   }
 
-  /** The same, and names what a deletion leaves. That lists all topics, so `remove` does not. */
+  /**
+   * Like `predictRemoval`, and also names what the deletion leaves behind. That lists all topics, so
+   * `remove` skips it.
+   */
   async predictTopicDeletion(topic: string): Promise<string[]> {
     const effects = await this.predictRemoval({ topic });
     const all = await this.#topicNames();
@@ -223,7 +226,7 @@ export class GroupHelpers {
     ];
   }
 
-  /** Looks at as many waiting letters as a count does. */
+  /** Whether letters from `source` wait in `dead`. It reads no more of them than a count does. */
   async #holdsLettersFrom(source: string, dead: string): Promise<boolean> {
     const progress = await this.#progressOf(dead, {});
     const from = progress.letters.partitions.map((_, partition) => progress.nextOf(partition));

@@ -1,9 +1,9 @@
-// Finds where the last records of a topic's partitions begin. Offsets alone do not tell, because
-// transactions, compaction and restores leave some without a record.
+// Finds the offsets at which the last N records of a topic's partitions begin. Subtracting from the end
+// does not work, because transactions, compaction and restores leave offsets without a record.
 
 import type { CairnClient, TopicDescription } from "../client.ts";
 
-/** How many more offsets than records are read at most. Beyond that, a search bisects. */
+/** The most empty offsets that are scanned. Beyond that, a binary search takes over. */
 const GAPS_MAX = 100_000;
 
 /** By partition. It counts only the records before an open transaction. */

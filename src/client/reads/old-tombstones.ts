@@ -1,5 +1,5 @@
-// OLD DATA 0.7: makes the tombstones null that were written as empty values. Such a record deletes
-// its key only in a compacted topic, so a reader that meets one looks up the topic's policy.
+// OLD DATA 0.7: turns tombstones that were written as empty values into nulls. Such a record is a
+// tombstone only in a compacted topic, so a reader that meets one looks up the topic's cleanup policy.
 
 import { isUnmarkedEmpty, markTombstones } from "../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";

@@ -1,5 +1,5 @@
-// How many bytes a read asks for ahead of its program. It begins small, because the program may
-// want only a few records, and grows each time the program has taken everything.
+// The read-ahead window of a read, in bytes. It begins small, because the program may want only a few
+// records, and grows each time the program drains it.
 
 import type { ReadRecord } from "./reader.ts";
 
@@ -9,7 +9,7 @@ const FIRST_BYTES = 64 * 1024;
 const GROWTH = 16;
 /** The size of a record is guessed until one has arrived. */
 const RECORD_BYTES_GUESS = 1024;
-/** Stands for the key and headers of a record, and its share of a response. */
+/** An estimate for a record's key and headers, and its share of a response. */
 const RECORD_OVERHEAD_BYTES = 64;
 
 export class ReadWindow {
@@ -23,7 +23,7 @@ export class ReadWindow {
     this.#recordsLeft = limit;
   }
 
-  /** Until the window has its full size, it is closed while the program has records to work on. */
+  /** The bytes to request. While the window is still growing, that is 0 until the program has drained its records. */
   get bytes(): number {
     if (this.#hasTaken && this.#stepBytes < AHEAD_BYTES) return 0;
     return Math.min(this.#stepBytes, this.#recordsLeft * this.#recordBytes);
@@ -37,7 +37,7 @@ export class ReadWindow {
     this.#hasTaken = true;
   }
 
-  /** The program asks for a record, and none has arrived. */
+  /** Grows the window. Called when the program asks for a record and none is buffered. */
   ranDry(): void {
     if (this.#hasTaken) this.#stepBytes = Math.min(AHEAD_BYTES, GROWTH * this.#stepBytes);
     this.#hasTaken = false;

@@ -11,7 +11,7 @@ export interface PartitionRange {
 interface Position {
   readonly first: number;
   next: number;
-  /** Ranges that have a gap somewhere, in order. */
+  /** The offset ranges that contain a gap, ascending. */
   readonly gaps: { readonly from: number; readonly end: number }[];
 }
 

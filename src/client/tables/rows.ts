@@ -11,7 +11,7 @@ export type RowListener = (key: unknown, row: Row | undefined, previous: Row | u
 
 export class Rows {
   readonly #byKey = new Map<unknown, Row>();
-  /** A Map compares objects by identity. So one object stands for all keys with the same bytes. */
+  /** Interns keys that are objects, by their bytes, because a Map compares objects by identity. */
   readonly #objects = new Map<string, unknown>();
   readonly #identify: (key: object) => string;
   /** Null while nobody listens, which saves a lookup for each record. */

@@ -1,5 +1,5 @@
-// Keeps one complete copy of a table's topic (topic-copy.ts) on show. When that copy is outdated, it stays
-// as it is while the next one loads, and the table then switches in one step.
+// Keeps the complete copy of the topic (topic-copy.ts) that a table serves. An outdated copy keeps
+// serving while its replacement loads, and the table then switches atomically.
 
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { aborted, isAborted, onAbort, unlessAborted, within } from "../abort-signals.ts";
@@ -24,10 +24,10 @@ export interface TablePorts {
   readonly timeoutMs: number;
 }
 
-/** After this many outdated loads in a row, the table shows the next one even if it is doubtful. */
+/** After this many outdated loads in a row, the table serves the next one even if it may have missed a tombstone. */
 const STRICT_LOADS = 2;
 const LOAD_PAUSE_MS = 100;
-/** A doubtful copy is replaced after a time that doubles from the first of these to the second. */
+/** The bounds of the exponential backoff after which such a doubtful copy is reloaded. */
 const DOUBTFUL_MS_MIN = 5000;
 const DOUBTFUL_MS_MAX = 3_600_000;
 
@@ -40,7 +40,7 @@ export class TableCopies {
   readonly #over = new AbortController();
   readonly #warnings = new SparseWarnings();
   #topicId: number | null = null;
-  /** Null during the first load. */
+  /** The copy that the table serves. Null during the first load. */
   #shown: TopicCopy | null = null;
   /** Resolves when the next copy is shown, or the table ends. */
   #switched = Promise.withResolvers<void>();
@@ -64,7 +64,7 @@ export class TableCopies {
       },
     };
     this.ended = this.#run();
-    // A program need not look at it.
+    // Prevents an unhandled rejection, because a program need not await `ended`.
     this.ended.catch(() => undefined);
   }
 
@@ -74,7 +74,7 @@ export class TableCopies {
     return (this.#shown as TopicCopy).rows;
   }
 
-  /** Waits until a copy is on show. Ends the table if that fails. */
+  /** Waits for the first load. Closes the table if that fails. */
   async awaitFirst(signal: AbortSignal | undefined): Promise<void> {
     try {
       await unlessAborted(this.#switched.promise, signal);
@@ -85,7 +85,7 @@ export class TableCopies {
     }
   }
 
-  /** Waits until the copy on show has these records, or with null all that are acknowledged. */
+  /** Waits until the served copy has these records, or with null all acknowledged ones. */
   async waitFor(ranges: readonly PartitionRange[] | null, given?: AbortSignal): Promise<void> {
     const { timeoutMs } = this.#ports;
     await within(timeoutMs, given, async (signal) => {
@@ -119,7 +119,7 @@ export class TableCopies {
     this.#over.abort(new CairnError("closed", `the table of ${this.name} was closed`));
   }
 
-  /** Shows one copy after the other, until the table ends. */
+  /** Loads a copy, serves it until it is outdated, and repeats until the table ends. */
   async #run(): Promise<void> {
     const { signal } = this.#over;
     try {
@@ -178,7 +178,7 @@ export class TableCopies {
     switched.resolve();
   }
 
-  /** Replaces the copy after `ms`, unless the returned function is called before. */
+  /** Warns of a doubtful copy, and reloads it after `ms`. The returned function cancels that. */
   #distrust(copy: TopicCopy, ms: number): () => void {
     const what =
       "takes more than half of the topic's tombstoneMs to load, so it may miss deletions";

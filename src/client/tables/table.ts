@@ -100,7 +100,7 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
    */
   onChange(listener: (change: TableChange<Value, Key>) => unknown): () => void {
     if (typeof listener !== "function") throw wrong("onChange: listener", "a function", listener);
-    // Not `listener` itself, which may be added twice.
+    // Wraps the listener, so that the same function can be added twice.
     const added = (change: TableChange<Value, Key>) => listener(change);
     this.#listeners.add(added);
     this.#listen();

@@ -1,7 +1,7 @@
-// One pass over a compacted topic, from its start and then on with each new record, into rows. The copy
-// ends as *outdated* when it may have missed a deletion, and table.ts then makes another.
+// Reads a compacted topic from its start into rows, and then follows it. The copy ends as *outdated* if
+// it may have missed a tombstone, and table-copies.ts then loads another.
 //
-// A tombstone stays for `tombstoneMs`. So a copy that had everything a moment ago cannot miss one, and
+// A tombstone stays for `tombstoneMs`. So a copy that was caught up a moment ago cannot miss one, and
 // neither can a copy that gets every offset. It is outdated only if it meets a gap after a long delay.
 
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
@@ -21,7 +21,7 @@ export interface CopyPorts {
   readonly codecs: RecordCodecs;
   readonly reads: LogReads;
   readonly clock: MemberClock;
-  /** The wall clock also runs while the machine sleeps. */
+  /** Reads the wall clock, which unlike the monotonic one also runs while the machine sleeps. */
   wallNow(): number;
   /** Rejects with "topic-deleted" unless it is still the table's topic. */
   describe(signal: AbortSignal): Promise<TopicDescription>;
@@ -33,7 +33,7 @@ export interface CopyPorts {
 export const OUTDATED: unique symbol = Symbol("outdated");
 
 const BLOCK_RECORDS_MAX = 512;
-/** Bounds `catchUp` in a topic whose transactions leave gaps all the time. */
+/** The most rounds of `catchUp`, which would never end in a topic whose transactions keep leaving gaps. */
 const ROUNDS_MAX = 4;
 /** How often the copy looks for new partitions, trims and settings. */
 const POLL_MS_MIN = 100;
@@ -41,19 +41,19 @@ const POLL_MS_MAX = 5000;
 
 export class TopicCopy {
   readonly rows: Rows;
-  /** While this is set, a copy that may have missed a tombstone goes on, and becomes doubtful. */
+  /** If set, a copy that may have missed a tombstone is marked as doubtful instead of ending. */
   isTolerant = false;
   isDoubtful = false;
   readonly #ports: CopyPorts;
   readonly #progress = new ReadProgress();
   readonly #over = new AbortController();
   readonly #reader: PartitionReader;
-  /** Each is called when the copy has read on. */
+  /** Callbacks that run whenever the copy makes progress. */
   readonly #waiters = new Set<() => void>();
-  /** The start of each partition, as far as the rows are trimmed. */
+  /** Each partition's start offset, up to which rows were dropped. */
   #starts: readonly number[] = [];
   #tombstoneMs: number | null = null;
-  /** The copy has every tombstone from before this time that it needs. */
+  /** When the copy was last caught up. It has seen all tombstones that it needs from before then. */
   #completeAt: { readonly ms: number; readonly wallMs: number };
   #wake: () => void = () => undefined;
 
@@ -119,7 +119,7 @@ export class TopicCopy {
     const askedAt = this.#now();
     const { name, id, partitions, settings } = await this.#ports.describe(signal);
     const { tombstoneMs = TOPIC_SETTINGS.tombstoneMs } = settings;
-    // Gaps may have been judged by a time that no longer held.
+    // Reloads if `tombstoneMs` was lowered, because earlier gaps were judged by the longer time.
     if (tombstoneMs < (this.#tombstoneMs ?? 0)) this.end(OUTDATED);
     this.#tombstoneMs = tombstoneMs;
     const ranges = partitions.map(({ startOffset: from, endOffset: end }, partition) => {
@@ -166,7 +166,7 @@ export class TopicCopy {
         });
         continue;
       }
-      // A trim has overtaken the copy, and may have taken tombstones with it.
+      // An offset out of range means that a trim overtook the copy, and may have removed tombstones.
       if ("error" in polled)
         throw polled.error.code === "offset-out-of-range" ? OUTDATED : polled.error;
       const records = "records" in polled ? polled.records : [];
@@ -184,7 +184,10 @@ export class TopicCopy {
     }
   }
 
-  /** Nodes measure `tombstoneMs` with their own timers, hence the margin. */
+  /**
+   * Whether a gap may hide an expired tombstone. It allows half of `tombstoneMs`, because nodes use
+   * their own timers.
+   */
   #mayHaveMissedTombstone(partition: number, end: number, records: number): boolean {
     if (!this.#progress.skips(partition, end, records)) return false;
     if (!this.#progress.hasBegun(partition)) return false;
@@ -200,7 +203,7 @@ export class TopicCopy {
     return Promise.resolve(decoded).then((late) => this.#store(partition, record, late));
   }
 
-  /** An invalid value deletes its key, because a table that loads after compaction has no older one. */
+  /** Applies a record to the rows. An invalid value deletes its key, as for a table that loads after compaction. */
   #store(partition: number, record: LogRecord, { key, value, error }: DecodedRecord): void {
     if (this.over.aborted) return;
     if (error !== undefined) this.#ports.onInvalid(error, record);

@@ -135,7 +135,7 @@ export class TransactionRun {
     this.#queued = Promise.allSettled([this.#queued, checked]).then(() => undefined);
     this.#waiting++;
     try {
-      // A codec may hang, and the abort of the transaction waits for this append.
+      // Waits abortably, because a codec may hang, and aborting the transaction waits for this append.
       await unlessAborted(this.#queued, signal).catch(() => undefined);
       signal.throwIfAborted();
       return send(await checked);

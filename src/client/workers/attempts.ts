@@ -62,7 +62,7 @@ interface Attempt {
 
 const HANDLER_FAILED = "CAIRN_HANDLER_FAILED";
 const BACKOFF_MS_MAX = 30_000;
-/** A held record waits this long, in which other calls may show whether the handler works. */
+/** The pause before a held record is retried. Meanwhile other calls may show whether the handler works. */
 const HOLD_MS = 1000;
 /**
  * A handler can itself cause the loss of its partition, for example by blocking the event loop. So a

@@ -5,7 +5,7 @@ import { onProcessSignal, SAME_SIGNAL_MS } from "../abort-signals.ts";
 
 const SIGNALS = ["SIGTERM", "SIGINT", "SIGUSR2"] as const;
 
-/** The end of each worker, by what stops it. */
+/** The promise of each running worker, by the controller that stops it. */
 const running = new Map<AbortController, Promise<void>>();
 let exiting: Promise<void> | null = null;
 
@@ -23,7 +23,8 @@ export async function stopBeforeExit(stop: AbortController, ended: Promise<void>
 }
 
 function onSignal(name: NodeJS.Signals): void {
-  // Other listeners decide what the signal does. Some exit only if they are alone, so this one goes first.
+  // Leaves the signal to other listeners, if there are any. It unregisters first, because some of them
+  // exit only if they are the last.
   process.off(name, onSignal);
   if (process.listenerCount(name) > 0) return;
   const stopIgnoring = onProcessSignal(name, () => undefined);

@@ -11,7 +11,7 @@ export interface GatePorts {
   readonly rateLimit: RateLimit | undefined;
   readonly outages: Pick<OutageWatch, "probeAtMs">;
   isPaused(): boolean;
-  /** The time that a closed gate has waited for is over. */
+  /** Called when the gate's timer has expired, so that the worker calls `check` again. */
   reopened(): void;
 }
 

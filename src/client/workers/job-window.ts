@@ -11,7 +11,7 @@ export interface Job {
   record: LogRecord | null;
   /** The next job with the same key. */
   next: Job | null;
-  /** How often it was the probe of an outage. */
+  /** How often it was tried as a probe during an outage. */
   probes: number;
 }
 
@@ -61,8 +61,8 @@ export class JobWindow {
   }
 
   /**
-   * Takes the newest of the jobs that were probed least. The oldest ones may be a run of bad records,
-   * and only a success of another one can show that.
+   * Takes the job for a probe: the newest of those that were probed least. The oldest may be a run of
+   * bad records, which only another record's success can show.
    */
   takeProbe(mayRun: (job: Job) => boolean): Job {
     const job = this.#ready

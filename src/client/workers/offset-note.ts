@@ -5,7 +5,10 @@ import { isCount } from "../../core/base/ids.ts";
 import type { LentBatch } from "../groups/group-member.ts";
 import type { OffsetRange } from "./job-window.ts";
 
-/** A process counts its own crash in advance, and takes that back if it survives. */
+/**
+ * The state of the search for a record that crashes the process. A process counts its own crash in
+ * advance, and undoes that if it survives.
+ */
 export interface Crashes {
   /** How many processes in a row have begun here and died. */
   readonly starts?: number;

@@ -1,29 +1,32 @@
-// Tells an outage from a bad record. A record that has used up its retries is to blame if:
+// A circuit breaker that tells an outage from a bad record. A record that has used up its retries
+// counts as bad if:
 //
 // - it has failed again after another call succeeded, so the handler can work; or
 // - few different records have failed since the last success; or
-// - nothing has succeeded for the whole patience, in the worker or in the record's partition.
+// - nothing has succeeded for `outagePatienceMs`, in the worker or in the record's partition.
 //
-// Otherwise it is held, and tried again. If that fails too, the worker is in an outage, and gate.ts
-// lets one call begin at a time. A success proves only that the handler worked when the call began:
-// a slow call may have used the database before it went down.
+// Otherwise it is *held*, and tried again. If that fails too, the worker is in an outage, and gate.ts
+// lets one call begin at a time. A success proves only that the handler worked when the call began: a
+// slow call may have used the database before it went down.
 //
-// Until that is known, only a few of many failing records get quick retries. The others still get their
-// first call: a success behind a run of bad records blames only those that have failed before it.
+// Until it is known which it is (the *verdict*), only a few of many failing records get quick retries.
+// The others still get their first call, because a success after a run of bad records blames only those
+// that failed before it.
 //
-// A *tick* numbers the beginnings and ends of calls, which the clock may be too coarse to order.
+// A *tick* is a logical clock for the starts and ends of calls, which real time may be too coarse to
+// order.
 
 import { untilAborted } from "../abort-signals.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
 
-/** The most records that an outage sets aside. */
+/** The most records that are set aside before an outage is detected. */
 export const ASIDE_MAX = 10;
 /** Failures with a longer pause between them are unrelated. */
 const RELATED_MS = 600_000;
 /** The pause between two probes is a quarter of the outage so far, within these bounds. */
 const PROBE_PAUSE_MS_MIN = 100;
 const PROBE_PAUSE_MS_MAX = 5000;
-/** Bounds the wait for a verdict, because the records that are retried may never bring one. */
+/** The longest wait for a verdict. The records that are retried may never bring one. */
 const VERDICT_MS_MAX = 5000;
 
 /** What was known when a call began. */
@@ -37,7 +40,7 @@ export interface CallStart {
 
 /** The failures of one record. Only the watch reads and writes it. */
 export class FailureHistory {
-  /** 0 if there was none. */
+  /** The ticks of its first and last failure, and of when it was last held; 0 for never. */
   firstTick = 0;
   lastTick = 0;
   heldTick = 0;
@@ -52,7 +55,7 @@ interface Streak {
   readonly samples: Set<FailureHistory>;
 }
 
-/** The time in which records were held and none has succeeded. */
+/** A period in which records were held and none succeeded. */
 interface Wait {
   readonly sinceMs: number;
   failedMs: number;
@@ -66,15 +69,18 @@ export class OutageWatch {
   /** When the last success ended, and the latest time at which a successful call began. */
   #succeededTick = 0;
   #provenTick = 0;
-  /** The last failures of the ASIDE_MAX + 1 records that have failed last, the oldest first. */
+  /** The tick of the last failure of each of the ASIDE_MAX + 1 most recently failed records, oldest first. */
   readonly #recent = new Map<string, number>();
   #failedMs = -Infinity;
   #streak: Streak | null = null;
-  /** Failures up to here were those of an outage, because one of its records has succeeded since. */
+  /** Failures up to this tick are blamed on an outage, because one of its records has succeeded since. */
   #excusedTick = 0;
   #heldTick = 0;
   #wait: Wait | null = null;
-  /** By the partition's id. Rare successes elsewhere must not keep a run of bad records for ever. */
+  /**
+   * A separate wait for each partition id, so that rare successes elsewhere do not hold a run of bad
+   * records for ever.
+   */
   readonly #partitionWaits = new Map<number, Wait>();
   #outage: { readonly sinceMs: number; probeAtMs: number } | null = null;
   #outageEndTick = 0;
@@ -100,7 +106,7 @@ export class OutageWatch {
     return { partition, tick: ++this.#tick, provenTick: this.#provenTick, atMs: this.#clock.now() };
   }
 
-  /** Whether the record has last failed in an outage or before it. It then gets its retries again. */
+  /** Whether the record last failed during or before an outage. Its retries then start again. */
   hasMetOutage({ lastTick }: FailureHistory): boolean {
     return lastTick > 0 && (this.#outage !== null || lastTick <= this.#outageEndTick);
   }
@@ -116,7 +122,7 @@ export class OutageWatch {
     this.#announceVerdict();
   }
 
-  /** Counts a failure that a retry might fix. `record` is the same in all retry topics. */
+  /** Counts a retryable failure. `record` identifies the record across its retry topics. */
   failed(call: CallStart, history: FailureHistory, record: string): void {
     const [tick, nowMs] = [++this.#tick, this.#clock.now()];
     this.#forgetUnrelated(call);
@@ -140,8 +146,8 @@ export class OutageWatch {
   }
 
   /**
-   * Delays the quick retry of a record that has just failed among many, until a call succeeds or an
-   * outage begins. A few records can show which it is. Null if the record need not wait.
+   * Delays the quick retry of one of many failing records, until a call succeeds or an outage begins.
+   * Retrying a few samples is enough to tell which. Null if the record need not wait.
    */
   awaitVerdict(
     call: CallStart,
@@ -163,10 +169,10 @@ export class OutageWatch {
     });
   }
 
-  /** Decides about a record that has just failed its last retry. False if it may be set aside. */
+  /** Whether to hold a record that has just failed its last retry. False if it may be set aside. */
   holds(call: CallStart, history: FailureHistory, error: unknown): boolean {
     if (call.provenTick > history.firstTick) return false;
-    // A call that began during an outage may take until after its end to fail.
+    // A call that began during an outage may fail only after the outage has ended.
     const isDoubtful = this.#heldTick > call.tick || this.#outageEndTick > call.tick;
     if (!isDoubtful && !this.#haveManyFailedSince(this.#provenTick)) return false;
     const nowMs = this.#clock.now();
@@ -184,7 +190,7 @@ export class OutageWatch {
     return true;
   }
 
-  /** Opens the gate. If the failures go on, the next outage has the rest of this one's patience. */
+  /** Ends the outage, which opens the gate. If failures go on, the next one inherits the remaining patience. */
   endOutage(): void {
     if (this.#outage === null) return;
     this.#outage = null;
@@ -209,7 +215,10 @@ export class OutageWatch {
     return this.#waitsFor(call).some(({ sinceMs }) => nowMs - sinceMs >= this.#patienceMs);
   }
 
-  /** After a rest, a bad record is a lone one again, and an outage gets the whole patience. */
+  /**
+   * Forgets failures older than RELATED_MS, so a bad record is again a lone one, and an outage gets its
+   * full patience.
+   */
   #forgetUnrelated({ partition, atMs }: CallStart): void {
     const isOld = (failedMs = Infinity) => atMs - failedMs > RELATED_MS;
     if (isOld(this.#partitionWaits.get(partition)?.failedMs))

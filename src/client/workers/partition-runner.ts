@@ -28,7 +28,7 @@ export interface PartitionRunnerPorts extends WatchPorts {
   changed(runner: PartitionRunner): void;
 }
 
-/** A window takes another batch while it is within both limits. */
+/** The limits on records and bytes in flight. A partition takes another batch while it is within both. */
 const WINDOW_RECORDS = 1000;
 const WINDOW_BYTES = 16 * 1024 * 1024;
 /** About what a decoded record and its job need besides the record's bytes. */

@@ -78,7 +78,7 @@ export class Worker {
         this.#enqueue(runner);
         this.#dispatch();
         if (this.#ports.held.batches > 0) return;
-        // The records that failed have moved to other members.
+        // Ends an outage, because the failing records have moved to other members.
         if (!parts.stop.signal.aborted) outages.endOutage();
         this.#onIdle?.();
       },
@@ -163,7 +163,7 @@ export class Worker {
     const { topic } = runner.place;
     const runners = this.#turns.get(topic);
     if (runner.hasJob) this.#turns.set(topic, (runners ?? new Set<PartitionRunner>()).add(runner));
-    // Behind a closed gate, a runner that has ended would keep its records in memory.
+    // Drops a runner that has ended. While the gate is closed, it would keep its records in memory.
     else if (runner.ending.aborted && runners?.delete(runner) && runners.size === 0)
       this.#turns.delete(topic);
   }

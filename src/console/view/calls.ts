@@ -29,7 +29,7 @@ export async function call<Name extends Exclude<keyof Api, "download">>(
   return (await post(name, request)).json();
 }
 
-/** For a change without a question. The second click of a double click gets the answer of the first. */
+/** Makes a change that has no confirmation. The second click of a double click gets the first one's answer. */
 export async function callOnce<Name extends "append" | "createTopic">(
   name: Name,
   request: Request<Name>,

@@ -113,7 +113,7 @@ function Reset({ name, topics }: { name: string; topics: readonly string[] }): V
   );
 }
 
-/** In the zone that was typed, or else in the browser's. */
+/** Formats a time in the zone that was typed, or else in the browser's. */
 function describeTime(time: Date, typed: string): string {
   if (/(Z|[+-]\d\d:\d\d)$/.test(typed)) return typed;
   const { timeZone } = Intl.DateTimeFormat().resolvedOptions();

@@ -21,7 +21,7 @@ export interface MemberRow {
   /** Null if the member does not answer. */
   readonly storeBytes: number | null;
   readonly freeBytes: number | null;
-  /** A few words; empty if all is well. */
+  /** The member's problems in a few words; empty if it has none. */
   readonly trouble: string;
 }
 
@@ -136,7 +136,7 @@ export interface GroupDetails {
 
 export interface TransactionRow {
   readonly id: string;
-  /** Tells it from the other transactions of this id. */
+  /** Distinguishes it from other transactions with this id. */
   readonly serial: number;
   readonly startedMs: number;
   readonly timeoutMs: number;
@@ -238,7 +238,7 @@ export interface GroupReset {
 
 export interface Replay {
   readonly topic: string;
-  /** Empty: the groups that failed, or with `allGroups` the topics that the letters came from. */
+  /** The target topic. Empty: the groups that failed, or with `allGroups` the letters' source topics. */
   readonly to: string;
   readonly allGroups: boolean;
   /** Unless it is empty, only the letters of this group. */
@@ -271,7 +271,7 @@ export interface KnownLetter extends RecordPlace {
   readonly id: number;
 }
 
-/** Of a dead letter or a retry. "settled": it waits no more, and nothing else is known. */
+/** The state of a dead letter or a retry. "settled" means that it no longer waits, for an unknown reason. */
 export type LetterState = "waiting" | "settled" | "replayed" | "discarded";
 
 export interface Download {
@@ -320,7 +320,7 @@ export interface Api {
     request: KnownLetter & { allowTopics: readonly string[] },
   ): Promise<{ isChanged: boolean }>;
   discardLetter(request: KnownLetter): Promise<{ isChanged: boolean }>;
-  /** By "PARTITION/OFFSET". */
+  /** Returns the state of each record, keyed by "PARTITION/OFFSET". */
   states(request: {
     topic: string;
     records: readonly RecordPlace[];

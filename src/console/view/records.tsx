@@ -94,7 +94,7 @@ export function Records({ details, query, isHeld }: ListProps): VNode {
   );
 }
 
-/** The arrow is at the column that the rows are sorted by. */
+/** The table's head, with an arrow at the column that the rows are sorted by. */
 function Titles(props: Record<"hasErrors" | "isMerged" | "isNewestFirst", boolean>): VNode {
   const arrow = props.isNewestFirst ? " ↓" : " ↑";
   return (

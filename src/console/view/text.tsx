@@ -5,7 +5,10 @@ import type { VNode } from "preact";
 /** The characters that the commands escape, too: see src/core/base/encoding/visible-text.ts. */
 const UNSAFE = String.raw`[\p{Cc}\p{Bidi_Control}\u2028\u2029\u200b\u2060\ufeff]`;
 const RIGHT_TO_LEFT = String.raw`[[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]--${UNSAFE}]`;
-/** A phrase ends at a quote or a bare comma, so the items of a list keep their order. */
+/**
+ * Matches a run of right-to-left words. It ends at a quote or a bare comma, so the items of a list keep
+ * their order.
+ */
 const PHRASE = String.raw`${RIGHT_TO_LEFT}(?:(?:[\u200c\u200d]|[,.!?:;]? +)?${RIGHT_TO_LEFT}){0,1000}`;
 const SPECIAL = new RegExp(`(${UNSAFE}{1,1000}|${PHRASE})`, "v");
 const SPECIAL_IN_LINES = new RegExp(

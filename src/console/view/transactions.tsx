@@ -14,7 +14,7 @@ interface Props {
 }
 
 export function Transactions({ open, notice }: Props): VNode {
-  // The outcome outlasts the row.
+  // Keeps the outcome here and not in the row, which disappears after an abort.
   const [isBusy, outcome, start] = useWork();
   const seconds = (ms: number) => `${Math.max(0, Math.round(ms / 1000))} s`;
   const abort = async ({ id, serial, startedMs }: TransactionRow): Promise<string> => {

@@ -156,7 +156,7 @@ interface ButtonProps {
   readonly isDestructive?: boolean;
 }
 
-/** It is only marked as disabled, because a disabled button loses the focus. */
+/** A button that ignores double clicks. It uses `aria-disabled`, because a disabled button loses the focus. */
 export function Button(props: ButtonProps & { onPress(): void }): VNode {
   const { label, isDisabled = false, isDestructive, onPress } = props;
   return (

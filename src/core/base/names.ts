@@ -5,7 +5,10 @@ export function compareNames(a: string, b: string): number {
   return a < b ? -1 : Number(a > b);
 }
 
-/** The lowest name after this one. A page ends with it, because its client may not see the next item. */
+/**
+ * Returns the smallest name after this one. It is a page's cursor, so that it reveals no name that the
+ * client may not see.
+ */
 export function nameAfter(name: string): string {
   return `${name}\0`;
 }

@@ -1,6 +1,6 @@
 // Work that can pause, so that a large state or a long request does not block the node.
 
-/** Yields how much work it does, in a unit that its caller knows. */
+/** A computation that can pause. It yields how much work each step does, in a unit that its caller knows. */
 export type Steps<Result> = Generator<number, Result, void>;
 
 export function withoutPauses<Result>(steps: Steps<Result>): Result {

@@ -125,7 +125,7 @@ export function membershipOf(
 ): Membership {
   return {
     ...(founding === undefined ? {} : { founding }),
-    // The version without an identity has no place for this field.
+    // The format version without an identity cannot store this field.
     ...(founding === undefined || leftToOperator.length === 0 ? {} : { leftToOperator }),
     voters: sortedIds(voters.map(({ id }) => id)),
     outgoing: [],
@@ -249,7 +249,7 @@ function encodeUncached(membership: Membership): FrozenBytes {
   return freeze(bytes);
 }
 
-/** The version says which of the optional fields follow. */
+/** Chooses the format version, which says which optional fields follow. */
 function versionOf({ founding, leftToOperator }: Membership): number {
   if (founding === undefined) return UNFOUNDED_VERSION;
   return leftToOperator === undefined ? FOUNDED_VERSION : MEMBERSHIP_VERSION;

@@ -71,7 +71,7 @@ export function timeOfFirstTerm(term: Term): WallMs {
   return (TERMS_SINCE_MS + 1000 * term) as WallMs;
 }
 
-/** No record of this term or a later one was lost. OLD DATA 0.1c: too high after its restores. */
+/** Returns the first term from which no record was lost. OLD DATA 0.1c: it is too high after that build's restores. */
 export function firstTermOf({ at, madeOf }: Founding): number {
   return madeOf === null ? 0 : Math.ceil((at - TERMS_SINCE_MS) / 1000);
 }
@@ -88,7 +88,7 @@ export function idAfter(former: Founding | null, random: string): string {
   return random.slice(0, -INHERITED_DIGITS) + inherited;
 }
 
-/** Null if the cluster was not restored. OLD DATA 0.2: also after its restores, which inherit nothing. */
+/** Returns the digits that a restored cluster's id has inherited, or null. OLD DATA 0.2: its restores inherit none. */
 export function inheritedDigits({ id, madeOf }: Founding): string | null {
   const digits = id.slice(-INHERITED_DIGITS);
   return madeOf?.startsWith(digits) || madeOf?.endsWith(digits) ? digits : null;

@@ -15,9 +15,9 @@ export const KEY_HASH_BYTES = 12;
 const U32_END = 0x1_0000_0000;
 
 export interface Idempotency {
-  /** Of the key and its topic, in hex digits. */
+  /** A hash of the key and its topic, in hex. */
   readonly keyHash: string;
-  /** 48 bits of a hash of the whole request. A repeat has the same. */
+  /** 48 bits of a hash of the whole request, to tell a retry from a misuse of the key. */
   readonly digest: number;
   /** The number of partitions among which the request was divided. A repeat is divided alike. */
   readonly partitions: number;

@@ -3,20 +3,20 @@
 import { IDEMPOTENCY_WINDOW_MS } from "./idempotency.ts";
 import { TOPIC_SETTINGS, type TopicSettings, withUnlimited } from "./topics.ts";
 
-/** Partitions of 0 and absent settings were not asked for. */
+/** A topic's partitions and settings. In a request, 0 partitions and absent settings mean "any". */
 export interface TopicShape {
   readonly partitions: number;
   readonly settings: Partial<TopicSettings>;
 }
 
 export interface TopicDifferences {
-  /** Describes another cleanup policy, which loses records that the owner relies on; else null. */
+  /** Describes a differing cleanup policy, which can lose records that the owner relies on; else null. */
   readonly ofPolicy: string | null;
   /** Describes all other differences; null if there are none. */
   readonly ofRest: string | null;
 }
 
-/** For these, null means no limit. For all others it means whatever default applies. */
+/** The settings for which null means no limit. For all others it means the default. */
 const RETENTIONS: readonly string[] = ["retentionMs", "retentionBytes"];
 const RESOLVED_DEFAULTS: Partial<TopicSettings> = {
   ...TOPIC_SETTINGS,

@@ -38,7 +38,7 @@ export function encodeMarker(
   return encodeKafkaBody([record], timestamp, head);
 }
 
-/** `offset` is the end of the partition. */
+/** Builds a marker's entry, which takes `count` offsets. `offset` is the partition's end. */
 export function markerDraft(marker: Marker, offset: Offset, timestamp: WallMs, count = 1): Draft {
   const { producerId, epoch, outcome } = marker;
   const body = encodeMarker(marker, outcome, timestamp, count);

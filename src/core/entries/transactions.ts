@@ -75,8 +75,8 @@ export interface TransactionCondition {
   /** The entry needs no `add` before it. */
   readonly isImplicit: boolean;
   /**
-   * The change is only for the open transaction that began at this index of the log. An epoch does
-   * not tell, because Kafka's older producers keep theirs from one transaction to the next.
+   * Restricts the change to the open transaction that began at this log index. An epoch is not enough,
+   * because Kafka's older producers keep theirs from one transaction to the next.
    */
   readonly begunAt?: number;
 }

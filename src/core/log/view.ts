@@ -85,9 +85,9 @@ export interface LogView {
   readonly lacksStart: boolean;
   /** The entries that the refill needs next; null if it needs none now. */
   readonly wanted: WantedEntries | null;
-  /** What the archive cannot read, ascending. A lost start is the last one. */
+  /** The ranges that the archive cannot read, ascending. A lost start comes last. */
   readonly archiveGaps: readonly ArchiveGap[];
-  /** The same without what peers have sent already. */
+  /** `archiveGaps` without the ranges that peers have already sent. */
   readonly wantedGaps: readonly ArchiveGap[];
   /** Whether a damaged file has all that it needs from peers, and waits for "mend-archive". */
   readonly isRepairCopyDue: boolean;

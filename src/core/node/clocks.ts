@@ -54,7 +54,7 @@ export class Clocks {
   readonly #answerTimeout: Micros;
   /** Wall time minus monotonic time of this machine, ms. All clocks are kept as such offsets. */
   #own: number | null = null;
-  /** The members that have answered in this leadership. Null for one that does not know its clock. */
+  /** The clock offset of each member that has replied in this term. Null if it does not know its clock. */
   readonly #others = new Map<MemberId, number | null>();
   /** The latest that a majority has reached. Before a node first leads, it is its own clock. */
   #reached: number | null = null;

@@ -100,7 +100,7 @@ export type ClientRequest =
       readonly transaction?: TransactionCondition | undefined;
       /** One of Kafka's producers that the log does not know may begin at any sequence. */
       readonly mayResume?: boolean;
-      /** With an idempotency key: how many keys must fit into their table. Absent: 1. */
+      /** With an idempotency key: how many keys the table must have room for. Absent: 1. */
       readonly keysNeeded?: number;
       /**
        * A follower may pass this to the leader: a change of a topic, of settings or of rights, or plain
@@ -296,7 +296,7 @@ export type Answer =
       readonly duplicate: boolean;
       /** When the entry was durable on the leader's disk; null if other nodes were faster. */
       readonly durableAt: Instant | null;
-      /** For the repeat of an idempotency key: the `partitions` of its first append. */
+      /** For a duplicate by idempotency key: among how many partitions the first append was split. */
       readonly splitAmong?: number;
       /** After a change of a transaction: what its producer uses from now on. */
       readonly producer?: ProducerEpoch | undefined;
@@ -324,7 +324,7 @@ export type Answer =
       readonly topics: readonly TopicInfo[];
       /** Pages go from old topics to new ones. After the last, `next` finds those created since. */
       readonly page?: { readonly next: number; readonly isLast: boolean };
-      /** After `fromName`, if more topics follow. */
+      /** The `fromName` of the next page, if more topics follow. */
       readonly nextName?: string;
     }
   | {
@@ -553,11 +553,11 @@ export interface DiskStatus {
   readonly damage: string | null;
 }
 
-/** The backup for which records wait that were removed by hand. */
+/** The backup that deleted or trimmed records are waiting for. */
 export interface AwaitedBackup {
-  /** It must reach this entry. */
+  /** The index that the backup must cover. */
   readonly index: LogIndex;
-  /** This member has freed space or taken a snapshot since, so another should take the backup. */
+  /** Set if this member has freed space or installed a snapshot since, so another should take the backup. */
   readonly mayLackRecords: boolean;
 }
 

@@ -52,7 +52,7 @@ import {
   type TransactionsCheckpoint,
 } from "./transactions/checkpoint.ts";
 
-/** The core of a log that has never had a topic or a group. */
+/** The checkpoint version of a log that has never had a topic or a group. */
 const VERSION = 2;
 const VERSION_WITH_TOPICS = 3;
 /**

@@ -179,7 +179,7 @@ export class GroupTable {
     return bytes;
   }
 
-  /** With everything in the log. */
+  /** Whether the group has this member, counting uncommitted entries. */
   hasMember(name: string, member: string): boolean {
     return (
       this.#byName.get(name)?.group.generation.members.some(({ id }) => id === member) === true
@@ -395,7 +395,7 @@ export class GroupTable {
     const before = { size: offsets.size, bytes: offsets.bytes };
     for (const each of committed) offsets.set(each.partition, each);
     this.#count(before, offsets);
-    // PERF: a commit does not go through all members.
+    // PERF: reuses the size within a generation, so that a commit does not go through all members.
     const bytes =
       known?.group.generation === generation
         ? known.bytes

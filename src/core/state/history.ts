@@ -24,7 +24,7 @@ interface Slot<Key, Value> extends Link<Value> {
 
 interface Table<Key, Value> {
   readonly slots: Map<Key, Slot<Key, Value>>;
-  /** Null unless the table is also read by part. */
+  /** A secondary index for `committedIn`; null if the table has none. */
   readonly parts: Parts<Key, Value> | null;
   /** The order of use to which a value belongs. */
   orderOf(value: Value): UseOrder<Value> | null;
@@ -38,7 +38,7 @@ interface Table<Key, Value> {
   committedValues: readonly Value[] | null;
 }
 
-/** The slots of a table by a number that follows from their keys. */
+/** Groups a table's slots by a number that is derived from their keys, such as a partition id. */
 interface Parts<Key, Value> {
   readonly slots: Map<number, Set<Slot<Key, Value>>>;
   getPart(key: Key): number;

@@ -26,7 +26,7 @@ import { UseOrder } from "./use-order.ts";
 
 export interface StoredKey extends Idempotency {
   readonly partition: PartitionId;
-  /** Of the first record. */
+  /** The offset of the append's first record. */
   readonly offset: Offset;
   readonly index: LogIndex;
   readonly term: Term;
@@ -55,14 +55,14 @@ export class KeyTable {
     return this.#byHash.size;
   }
 
-  /** A key after the last entry, committed or not. Its window may have ended. */
+  /** Looks up a key, counting uncommitted entries. Its window may have ended. */
   get(keyHash: string): StoredKey | undefined {
     return this.#byHash.get(keyHash);
   }
 
   /**
-   * Whether a request may add a key. It takes one for each of its partitions, and its first batch asks
-   * for all of them. The others ask for none, and may pass the limit, so that what has begun can end.
+   * Whether a request may add its keys, one for each partition. Its first batch asks for all of them.
+   * The others ask for 0, and may exceed the limit, so that a request that has begun can finish.
    */
   hasRoom(keysNeeded: number, max: number): boolean {
     if (keysNeeded === 0) return this.size < max + PARTITIONS_MAX;

@@ -101,7 +101,7 @@ export class IdleRows {
     return timestamp <= this.#keysSince(partition);
   }
 
-  /** A partition's keys with this log time or an earlier one may go. */
+  /** Returns the log time up to which a partition's keys have expired. */
   #keysSince(id: PartitionId): number {
     const { topics } = this.#state;
     if (!topics.exists(id)) return Infinity;
@@ -110,7 +110,10 @@ export class IdleRows {
     return topic === null ? -Infinity : this.#since(idempotencyWindowMs(topic.settings));
   }
 
-  /** PERF: passes all keys that stay, because each topic has its own window. */
+  /**
+   * Passes the expired keys to `take`. PERF: it walks over all live keys too, because each topic has
+   * its own window.
+   */
   #keys(take: Take): void {
     const sinces = new Map<PartitionId, number>();
     this.#state.keys.order.walk(({ partition, timestamp, keyHash }) => {
@@ -144,8 +147,9 @@ export class IdleRows {
   }
 
   /**
-   * Takes the items that may go to free memory, each with its size. Groups with offsets never do,
-   * or a voter with less memory would lose them. Chosen ids give way only to other producers.
+   * Passes the rows that may be evicted for memory to `take`, each with its size. Groups with offsets
+   * never are, or a voter with less memory would lose them. Producers with chosen ids are evicted only
+   * for other producers.
    */
   replaceable(isForProducer: boolean, take: (row: IdleRow, bytes: number) => boolean): void {
     const { transientProducers, chosenProducers } = this.#state;

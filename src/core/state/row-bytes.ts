@@ -5,7 +5,7 @@ import type { Generation, GroupOffset } from "../entries/groups.ts";
 import type { Topic } from "./topic.ts";
 
 export const ROW_BYTES = {
-  /** With all the batches that it may come to remember, because those are never refused. */
+  /** Includes all the batches that it may come to remember, because those are never refused. */
   producer: 1400,
   transactionalId: 600,
   openTransaction: 200,
@@ -15,20 +15,20 @@ export const ROW_BYTES = {
   /** A partition that has had a transaction. */
   transactionalPartition: 1400,
   group: 1600,
-  /** With the coordinator's part, which any voter may come to need. */
+  /** Includes the coordinator's state, because any voter may become the coordinator. */
   member: 3000,
   offset: 200,
   cursor: 300,
   topic: 700,
   partition: 400,
   object: 500,
-  /** With the credentials of both mechanisms. */
+  /** Includes the credentials of both SCRAM mechanisms. */
   user: 2000,
   rule: 400,
   idempotencyKey: 400,
 } as const;
 
-/** Text is in memory as a string, and in the encoded parts and the whole of a checkpoint. */
+/** How many times a text's length counts: it is held as a string, and in a checkpoint's encoded parts and whole. */
 const COPIES = 4;
 /** A number or a name in a list. */
 const ITEM_BYTES = 32;

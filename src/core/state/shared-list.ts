@@ -26,7 +26,8 @@ export class SharedList<Item> {
   append(item: Item): SharedList<Item> {
     // PERF: `push` would reserve room for 16 more items, and most lists keep their one.
     if (this.length === 0) return new SharedList([item]);
-    // After a truncation, the array still has the items of the versions that are gone.
+    // Copies unless this version ends the shared array. After a truncation, that still has the items of
+    // dropped versions.
     const isNewest = this.#from === 0 && this.length === this.#items.length;
     const items = isNewest ? this.#items : this.toArray();
     items.push(item);

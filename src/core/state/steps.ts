@@ -2,7 +2,7 @@
 
 import { type Steps, sorted, withoutPauses } from "../base/steps.ts";
 
-// The unit of these steps is the time to encode one byte of a topic.
+// For the state, a step's unit of work is the time to encode one byte of a topic.
 export { type Steps, sorted, withoutPauses };
 
 /** Long lists are handled in slices of this many items. */

@@ -38,8 +38,9 @@ export function weighTables(state: State): number {
 }
 
 /**
- * Returns null for an entry that adds no row. Also for one that must never wait for memory: the end
- * of a transaction, and a rule, which may be a denial. Idempotency keys have a small limit of their own.
+ * Returns the memory that an entry would add to a table, or null if it adds no row. Also null for
+ * entries that must never wait for memory: the end of a transaction, and a rule, which may be a denial.
+ * Idempotency keys have a small limit of their own.
  */
 export function findGrowth(
   state: State,

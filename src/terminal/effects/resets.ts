@@ -10,7 +10,7 @@ import type { Place } from "../notation/place.ts";
 import { grouped } from "../terminal.ts";
 import type { ResetPlan } from "./reset-plan.ts";
 
-/** The clock that gave a time may be ahead by so much. */
+/** The allowed skew of the clock that gave a time. */
 const CLOCK_SLACK_MS = 60_000;
 
 export async function planReset(
@@ -45,7 +45,7 @@ export async function planReset(
   return { group, topic, topicId, moves, effect };
 }
 
-/** Sets the planned offsets, so it skips no record that has arrived since. `helpers` report its effects. */
+/** Commits the planned offsets, so it skips no record that has arrived since the plan. `helpers` report its effects. */
 export async function applyReset(
   client: CairnClient,
   { group, topic, topicId, moves }: ResetPlan,

@@ -49,7 +49,7 @@ export type PlacedRecord = RecordToAppend & { readonly partition?: number };
 
 const ISO_TIME = /^[+\d][\d-]+T[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
-/** The log gives a record a new offset. Any other field would be lost, so it is refused. */
+/** The fields that a line may have; `offset` is ignored. Any other would be lost, so it is refused. */
 const KNOWN = [
   "partition",
   "offset",
@@ -110,7 +110,7 @@ function fieldsOf(line: Uint8Array): Fields | string {
     return /^\s*\[/.test(text) ? inArray : "is not JSON in UTF-8";
   }
   if (Array.isArray(fields)) return inArray;
-  if (hasHalfCharacter(fields)) return 'has half of a surrogate pair: give such bytes as "base64"';
+  if (hasLoneSurrogate(fields)) return 'has half of a surrogate pair: give such bytes as "base64"';
   if ("payload" in fields && "tstype" in fields) fields = fromKcat(fields);
   const { value, headers } = fields;
   if (isObject(value)) fields = { ...fields, value: findSource(line, "value") };
@@ -124,8 +124,11 @@ function fieldsOf(line: Uint8Array): Fields | string {
   return { ...fields, headers: listed };
 }
 
-/** UTF-8 has no bytes for it. An object as the value is stored as it was typed. */
-function hasHalfCharacter({ value, payload, key, headers }: Fields): boolean {
+/**
+ * Whether a string has a lone surrogate, which UTF-8 cannot encode. An object as the value is stored as
+ * it was typed.
+ */
+function hasLoneSurrogate({ value, payload, key, headers }: Fields): boolean {
   const isHalf = (text: unknown) => typeof text === "string" && !text.isWellFormed();
   if (isHalf(value) || isHalf(payload) || isHalf(key)) return true;
   if (headers === undefined) return false;

@@ -79,7 +79,7 @@ export function settingsOf(flags: SettingFlags): Partial<TopicSettings> {
   };
 }
 
-/** Null for `default`. */
+/** Parses --idempotency-window. Returns null for `default`. */
 function parseWindow(text: string): number | null {
   if (text === "default") return null;
   const ms = parseTime(text);

@@ -70,7 +70,7 @@ type ResponseHeader = Pick<RequestHeader, "version" | "correlationId">;
 
 export interface EncodedResponse {
   readonly parts: Uint8Array[];
-  /** The first error in it, or 0. */
+  /** The first error code in the response, or 0. */
   readonly errorCode: number;
 }
 

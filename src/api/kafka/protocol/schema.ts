@@ -17,7 +17,7 @@ import {
 } from "./wire.ts";
 
 const NO_VERSION = 0x7fff;
-/** In place of a length: the version lacks the field, or the field is null. */
+/** Sentinels for a length: the version lacks the field, or the field is null. */
 const [ABSENT, NULL] = [-2, -1];
 /** This many numbers or strings of an array make one step. */
 const STEP_PRIMITIVES = 64;
@@ -32,7 +32,7 @@ interface Type<Decoded, Given> {
   readonly fields?: Fields;
   read(reader: Reader, length: number): Decoded;
   write(writer: Writer, value: Given): void;
-  /** For arrays, and structs that contain one. */
+  /** The pausable form of this codec. Only arrays, and structs that contain one, have it. */
   readonly inSteps?: InSteps<Decoded, Given> | undefined;
 }
 
@@ -126,7 +126,10 @@ export class Field<Decoded, Given = Decoded> {
     if (value !== null) yield* inSteps.write(writer, value);
   }
 
-  /** Returns the value that is still to be written. It writes a null itself. */
+  /**
+   * Returns the value to write, or null if nothing is left to do: the version lacks the field, or a
+   * null was just written.
+   */
   #beginWrite(writer: Writer, given: Given | undefined): Given | null {
     const { type, rules } = this;
     if (writer.version < rules.since || writer.version > rules.until) return null;
@@ -151,8 +154,8 @@ type Struct<Of extends Fields> = Field<DecodedStruct<Of>, GivenStruct<Of>>;
 type List<Of extends AnyField> = Field<readonly DecodedOf<Of>[], readonly GivenOf<Of>[]>;
 
 /**
- * Stands for an array of a response whose elements are made only when it is encoded, so that those of
- * a long response are never in memory together. `make` must not depend on state that changes.
+ * A placeholder for an array of a response. Its elements are built only during encoding, so those of a
+ * long response are never all in memory. `make` must not depend on mutable state.
  */
 export class LazyList extends Array<never> {
   readonly make: () => readonly unknown[];

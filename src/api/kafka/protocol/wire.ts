@@ -117,7 +117,7 @@ export class Reader {
 export class Writer {
   version = 0;
   isFlexible = false;
-  /** The first error of a struct that was written, for metrics. */
+  /** The first error code that was written, for metrics. */
   errorCode = 0;
   readonly #parts: Uint8Array[] = [];
   #chunk = allocateInSlab(CHUNK_BYTES_MIN);

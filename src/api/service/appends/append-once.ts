@@ -30,7 +30,7 @@ export async function appendOnce(
     })
     .sort((a, b) => a.partition - b.partition);
   if (fault === null) return { parts, duplicate: stored[0]?.duplicate === true };
-  // Each field of a fault becomes a fact of its error.
+  // Adds the number of appended records to the fault. The client gets each of its fields in `facts`.
   const appended = parts.reduce((sum, { count }) => sum + count, 0);
   return { kind: "fault", fault: { ...fault, ...(appended > 0 && { appended }) } };
 }

@@ -14,7 +14,7 @@ import { encodeBatch, type NewRecord, withExtras } from "../../../core/entries/r
 /** Returns hex digits. */
 export type Sha256 = (bytes: Uint8Array) => string;
 
-/** The headers of OpenTelemetry's propagators. A repeat has another trace context, so they do not count. */
+/** Matches the headers of OpenTelemetry's propagators. The hash omits them, because a retry has a new trace context. */
 const TRACE_HEADER =
   /^(traceparent|tracestate|b3|x-b3-.+|uber-trace-id|x-amzn-trace-id|ot-tracer-.+)$/i;
 const DIGEST_DIGITS = 12;
@@ -48,19 +48,20 @@ export class RequestHashes {
     this.#digest = Number.parseInt(sha256(request).slice(0, DIGEST_DIGITS), 16);
   }
 
-  /** Chooses the partition of records without a key, so that a repeat chooses the same. */
+  /** A number that picks the partition for keyless records. It comes from the key's hash, so a retry picks the same. */
   get turn(): number {
     return Number.parseInt(this.#keyHash.slice(0, 8), 16);
   }
 
-  /** For the part with the request's first record. */
+  /** Returns the idempotency data for the part that has the request's first record. */
   first(partitions: number): Idempotency {
     return { keyHash: this.#keyHash, digest: this.#digest, partitions };
   }
 
   /**
-   * For a further part. Its key depends on where the first part is. That one's window ends first, and a
-   * new request with the key must not find the other parts of the old one.
+   * Returns the idempotency data for a later part. Its key includes the first part's partition and
+   * offset: that part's window ends first, and a new request that reuses the key must not match the old
+   * one's other parts.
    */
   further(
     first: { readonly partition: number; readonly offset: number },
@@ -71,14 +72,14 @@ export class RequestHashes {
     return { keyHash: this.#hashKey(text), digest: this.#digest, partitions };
   }
 
-  /** PERF: a slice of the digits would keep all of them in the table's memory. */
+  /** Returns a truncated hash in hex. PERF: slicing the string would keep the whole digest alive in the table. */
   #hashKey(text: string): string {
     const hash = Uint8Array.fromHex(this.#sha256(encodeUtf8(text)));
     return hash.subarray(0, KEY_HASH_BYTES).toHex();
   }
 }
 
-/** What counts of a record, in the same form for every interface. */
+/** Normalises a record for hashing, so that every interface gives the same bytes. */
 function compared({ value, key, headers = [], isNull, createdMs }: NewRecord): NewRecord {
   const own = headers.filter(({ name }) => !TRACE_HEADER.test(name));
   return withExtras({ value, ...(key && { key }), headers: own }, isNull || undefined, createdMs);

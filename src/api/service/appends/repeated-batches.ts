@@ -27,8 +27,8 @@ export class RepeatedBatches {
   }
 
   /**
-   * Returns a `respond` that refuses a repeat with other records. It is the given one for transient
-   * producers and transactions, whose sequences end with their process.
+   * Wraps `respond` so that it refuses a duplicate whose records differ from the stored ones. Transient
+   * producers and transactions are not checked, because their sequence numbers end with their process.
    */
   checking(draft: Draft, { name, id }: TopicPlace, respond: Respond): Respond {
     const isKept = draft.producerId !== 0 && draft.epoch < TRANSIENT_EPOCH_MIN;
@@ -37,7 +37,7 @@ export class RepeatedBatches {
       if (answer.kind !== "appended" || !answer.duplicate) return respond(answer);
       const { requestId, offset, partition = 0 } = answer;
       const topic = { name, partition, ...(id !== undefined && { id }) };
-      // The node is in the middle of its turn.
+      // Defers the read, because the node is in the middle of its turn.
       void Promise.resolve()
         .then(() => this.#compare(draft, topic, offset))
         .then((fault) => respond(fault === null ? answer : { kind: "fault", requestId, fault }));
@@ -76,8 +76,8 @@ export class RepeatedBatches {
 const UNKNOWN: Fault = { code: "outcome-unknown" };
 
 /**
- * Headers and times do not count, because a repeat has a new trace context. Without `sent`, the
- * stored record belongs to a later batch.
+ * Compares the keys and values of a stored and a resent record. It ignores headers and timestamps,
+ * because a retry has a new trace context. Without `sent`, the stored record belongs to a later batch.
  */
 function isSame({ key, value, isNull }: ConsumedRecord, sent: RecordView | undefined): boolean {
   if (sent === undefined) return true;

@@ -1,9 +1,10 @@
-// Appends the records of one request to the partitions of their keys, for callers that do not know a
-// topic's partitions. The records for one partition are a part, and become one entry.
+// Partitions the records of one request by key and appends them, for callers that do not know a topic's
+// partitions. The records for one partition are a *part*, and become one entry.
 //
-// With an idempotency key, the part with the first record goes alone. The leader knows from it whether
-// the request is new, a repeat or another one, and how a first attempt was divided. The other parts
-// follow with keys of their own, so a repeat adds those that a failed attempt has left out.
+// With an idempotency key, the part with the first record is appended first. It tells the leader
+// whether the request is new, a retry or a misuse of the key, and how an earlier attempt was
+// partitioned. The other parts follow with derived keys, so a retry adds those that a failed attempt
+// left out.
 
 import { assert } from "../../../core/base/assert.ts";
 import type { Fault } from "../../../core/base/faults.ts";
@@ -31,7 +32,7 @@ export interface SpreadRequest
 
 interface Part extends Pick<ServiceAppend, "idempotency" | "keysNeeded"> {
   readonly partition: number;
-  /** Where its records are in the request, ascending. */
+  /** The indexes of its records in the request, ascending. */
   readonly positions: readonly number[];
 }
 
@@ -39,9 +40,9 @@ export type StoredPart = Pick<Part, "partition" | "positions"> &
   Pick<Extract<Answer, { kind: "appended" }>, "offset" | "term" | "duplicate" | "splitAmong">;
 
 export interface SpreadResult {
-  /** The parts that are in the log. There may be some in spite of a fault. */
+  /** The parts that were stored. There may be some even with a fault. */
   readonly parts: readonly StoredPart[];
-  /** Why the other parts are not, or may not be. */
+  /** Why the other parts failed, or have an unknown outcome. */
   readonly fault: Fault | null;
 }
 
@@ -50,13 +51,13 @@ export interface SpreadPorts {
   readonly access: Access;
   readonly topics: Pick<TopicRequests, "list">;
   readonly sha256: Sha256 | undefined;
-  /** The memory of the requests without an answer. A larger one is served alone. */
+  /** The memory budget for requests in flight. A larger request is served alone. */
   readonly bytesMax: number;
   /** Appends one batch, without a check of rights. */
   append(request: ServiceAppend, respond: Respond): void;
 }
 
-/** The topic of a request. Its id is 0 for `default`. */
+/** The id and partition count of a request's topic. The id of `default` is 0. */
 interface Layout {
   readonly id: number;
   readonly partitions: number;
@@ -79,7 +80,7 @@ const SEVERAL_ENDS: Fault = {
 
 export class SpreadAppends {
   readonly #ports: SpreadPorts;
-  /** Records without keys go to the next partition with each request. */
+  /** The round-robin counter for keyless records. It advances once per request. */
   #turn = 0;
   #bytes = 0;
 
@@ -181,7 +182,7 @@ export class SpreadAppends {
         ({ code }) => code === "not-leader" || (hasKey && code === "outcome-unknown"),
       );
       const mayRetry = request.mayForward && isSafe && attempt < ATTEMPTS_MAX;
-      // Catching up ends once a leader answers.
+      // A linearizable catch-up waits for a leader before the retry.
       if (!mayRetry || (await node.freshen(caller, "linearizable")) !== null)
         return { parts: stored, fault: unknown ?? faults[0] };
     }

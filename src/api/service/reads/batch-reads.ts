@@ -163,7 +163,7 @@ interface Begun {
   readonly bounds: RecordBounds;
 }
 
-/** PERF: a look-up of one record need not receive the thousand others of its batch. */
+/** Cuts the first batch down to `count` records. PERF: a look-up of one need not receive a thousand others. */
 function cutBatches(whole: Batches, from: number, count = Infinity): Batches {
   const { kind, batches, startOffset, endOffset } = whole;
   const [batch] = batches;

@@ -32,7 +32,7 @@ import {
 export interface Examination {
   readonly version: string;
   readonly findings: readonly ClusterFinding[];
-  /** The list of members has them too, but only once the node is a member. */
+  /** This node's Kafka listeners. The member list has them too, but only once the node has joined. */
   readonly kafkaListeners?: string | undefined;
 }
 

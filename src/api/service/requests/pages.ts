@@ -1,4 +1,4 @@
-// Pages of the listings whose items the node hands over at once: cursors, transactions and subjects.
+// Paginates the listings that the node returns whole: cursors, transactions and subjects.
 
 import type { Fault } from "../../../core/base/faults.ts";
 import { compareNames, nameAfter } from "../../../core/base/names.ts";

@@ -74,7 +74,7 @@ export class TransactionRequests {
     return { transactions: page.items.sort((a, b) => a.startedMs - b.startedMs), next: page.next };
   }
 
-  /** Without `serial`, it aborts the transaction that is open when the request arrives. */
+  /** Aborts the transaction with this `serial`, or else whichever is open when the request arrives. */
   async abort(caller: Caller, id: string, serial?: number): Changed {
     const found =
       this.#access.refusal(caller, clusterNeed("alter")) ?? (await this.#readOpen(caller, [id]));
@@ -111,7 +111,7 @@ function showOpen(
   { id, index: serial, timestamp: startedMs, timeoutMs, partitions }: TransactionInfo,
   allows: (need: Need) => boolean,
 ): OpenTransaction | null {
-  // In the policy, an administrator of the cluster sees all of them.
+  // Under a policy file, an administrator of the cluster sees all transactions.
   const maySee = (need: Need): boolean =>
     allows(need) || allows({ ...need, object: WHOLE_LOG, anyOf: ["admin"] });
   if (!maySee(transactionNeed(id, "describe"))) return null;

@@ -35,10 +35,10 @@ export class RecoveredArchive {
   readonly #chosen: SurveyedLog;
   readonly #others: readonly SurveyedLog[];
   readonly #startOf: StartOf;
-  /** The newest checkpoint, changed so that it claims no record that is lost. */
+  /** The newest checkpoint, adjusted so that it refers to no lost record. */
   base: Checkpoint;
   summary: ArchiveSummary;
-  /** Trims that let partitions begin after lost records that readers could not pass. */
+  /** Trims that move a partition's start past lost records, where readers could not skip them. */
   trims: readonly TopicTrim[] = [];
   /** What no directory has, as text for people. */
   losses: readonly string[] = [];
@@ -128,13 +128,13 @@ export class RecoveredArchive {
     for await (const found of framesOf(log, range, this.#startOf)) {
       const [first] = found.lost;
       if (first === undefined) yield found;
-      // Nothing was read of this range, which may be as large as a file.
+      // Streams a wholly unreadable range from the others, because it may be as large as a file.
       else if (first.only === undefined) yield* this.#supplied(others, first);
       else yield await this.#filled(others, found);
     }
   }
 
-  /** The frames that the other directories have of a gap. */
+  /** Yields the frames of a gap from the other directories. */
   async *#supplied(others: readonly SurveyedLog[], gap: ArchiveGap): AsyncGenerator<FoundFrames> {
     const other = others.find((each) => this.#canSupply(each, gap));
     if (other === undefined) {
@@ -146,7 +146,7 @@ export class RecoveredArchive {
     yield* this.#frames(other, rest, gap);
   }
 
-  /** Adds the frames that the other directories have of the holes among these. */
+  /** Fills the holes in `found` with frames from the other directories. */
   async #filled(others: readonly SurveyedLog[], found: FoundFrames): Promise<FoundFrames> {
     const [entries, lost]: [Entry[], ArchiveGap[]] = [[...found.entries], []];
     for (const hole of found.lost) {

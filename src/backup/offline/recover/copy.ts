@@ -62,7 +62,7 @@ export async function filledFrom(
 
 async function entryIn(log: SurveyedLog["log"], index: LogIndex): Promise<Entry | null> {
   try {
-    // That directory may have archived it.
+    // Reads from the archive if that directory has moved the entry there.
     const [entry] =
       index < log.status.startIndex
         ? (await log.frames({ after: (index - 1) as LogIndex, last: index })).entries

@@ -25,7 +25,7 @@ export class MissingRecords {
     }
   }
 
-  /** The gaps among the records that `state` keeps, which is the state after the last frame. */
+  /** Returns the lost offsets of named topics, without trimmed ones. The state is that after the last frame. */
   ofNamedTopics({ topics }: State): PartitionSpan[] {
     const ids = topics.all.flatMap(({ partitions }) => partitions);
     const atEnds = ids.flatMap((id) =>

@@ -188,7 +188,8 @@ export class Replay {
     }
     if (control.kind !== "topic" || control.change.kind === "delete") return true;
     const { name, partitions } = control.change;
-    // The end of a later restore would make an earlier, unfinished one pass for whole.
+    // Skips a change for another topic id. The entry that finishes a later restore would otherwise mark
+    // an earlier, unfinished topic as complete.
     const id = control.change.kind === "configure" ? control.change.id : undefined;
     if (id !== undefined && id !== topics.get(name)?.createdIndex) return false;
     if (!this.#mayLack("topic") || (partitions === null && topics.get(name) !== null)) return true;

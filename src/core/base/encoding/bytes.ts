@@ -143,13 +143,13 @@ export function zeros(length: number): Uint8Array[] {
   return parts;
 }
 
-/** Less is not worth freeing early. */
+/** The smallest buffer that is worth freeing before garbage collection. */
 const FREED_BYTES_MIN = 32 * 1024;
 
 /**
- * Frees the memory of bytes that the caller has just made, which empties all views of it. The collector
- * would let several copies of a large record pile up. An array in a slab or a pool is less than half
- * of its buffer, and stays.
+ * Detaches the buffer of bytes that the caller has just allocated, which frees it and empties all its
+ * views. The garbage collector would let several copies of a large record pile up. Bytes from a slab or
+ * a pool are left alone: they are less than half of their buffer.
  */
 export function freeIfOwn({ buffer, length }: Uint8Array): void {
   if (length >= FREED_BYTES_MIN && 2 * length > buffer.byteLength)

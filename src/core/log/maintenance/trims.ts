@@ -43,7 +43,7 @@ export interface Found {
 export class Trims {
   /** What is trimmed according to the newest durable checkpoint and the hard state. */
   known: Trimmed;
-  /** The host wants the entries after this one kept, although they are trimmed; or null. */
+  /** Trims must not remove entries after this index from the disk; null if they may. */
   keptAfter: LogIndex | null;
   readonly #parts: MaintenanceParts;
   readonly #bounds: Bounds;
@@ -93,7 +93,7 @@ export class Trims {
     return segments.count > 1 && segments.first.lastIndex <= at.index;
   }
 
-  /** The part of the trim that the next opening will know of, and that the host does not want kept. */
+  /** How far files may be removed: the part of the trim that survives a restart, up to `keptAfter`. */
   get removable(): Trimmed {
     const { trimmed, start } = this.#bounds;
     const known = lesser(trimmed, this.known);

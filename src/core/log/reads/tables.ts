@@ -193,7 +193,7 @@ export function bisect(from: number, to: number, holds: (each: number) => boolea
   return low;
 }
 
-/** An estimate, as if all records of the extent had the same size. */
+/** Estimates the bytes of the records from `from` to `to`, as if all records of the extent had the same size. */
 export function bytesBetween(
   { offset, endOffset, bytes }: Extent,
   from: number,

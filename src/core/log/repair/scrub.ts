@@ -98,7 +98,8 @@ export class Scrub {
 
   *#recheckArchive(): Flow<void> {
     const { archive, pace } = this.#parts;
-    // A file whose first hole is repaired meanwhile may have more.
+    // Scrubs each damaged file to its end, even if its first hole is repaired meanwhile, because it may
+    // have more.
     const ids = new Set(archive.reader.damage.map(({ file }) => file.id));
     const damaged = new ArchiveScrub(archive, pace, ({ id }) => ids.has(id));
     while ((yield* damaged.advance()) !== null) if (pace.spend(0)) yield* pace.rest();

@@ -53,7 +53,7 @@ const FOLLOWER_ROUNDS = 15;
 
 type Ways = Pick<Links, "routeTo" | "send">;
 
-/** No record after `keptAfter` may leave the disk yet; null if any may. */
+/** Tells the archive which records must stay on the disk: those after `keptAfter`. Null if any may go. */
 interface Kept {
   readonly keptAfter: LogIndex | null;
 }

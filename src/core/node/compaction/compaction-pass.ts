@@ -124,7 +124,7 @@ export class CompactionPass {
   ): ReadPartition["state"] {
     const { replica, sizes } = this.#sources;
     if (this.#isMemoryFull && entries.length > 0) {
-      this.latest.hasLaterRecords(partition.id);
+      this.latest.noteLaterRecords(partition.id);
       return "rest";
     }
     for (const entry of entries) {

@@ -33,9 +33,9 @@ interface Latest {
   readonly replaced: Set<number>;
   /** Where runs of aborted batches begin and end, alternately and ascending. */
   readonly aborted: number[];
-  /** Records from here on were not read, and stay. */
+  /** The end of the scan. Records from this offset on were not read, and are kept. */
   end: Offset;
-  /** Whether there are such records. If not, the one before `end` is the last, and stays too. */
+  /** Whether records follow `end`. If none does, the one before it is the partition's last, and is kept too. */
   hasLater: boolean;
   keys: number;
   /** The number of tombstones and markers. */
@@ -78,7 +78,7 @@ export class LatestRecords implements Compaction {
   }
 
   /** Notes that records follow those that were added, so the last of these need not stay. */
-  hasLaterRecords(id: PartitionId): void {
+  noteLaterRecords(id: PartitionId): void {
     const latest = this.#partitions.get(id);
     if (latest !== undefined) latest.hasLater = true;
   }

@@ -95,7 +95,8 @@ export class TombstoneWaits {
       this.#saved.delete(id);
     }
     const known = this.#waits.get(id) ?? { through, since: now, before: NO_INDEX };
-    // A node that is cut off or behind may not know of a member that was added again.
+    // Keeps tombstones while this node is cut off or behind: it may not know of a member that was added
+    // again.
     const { raft, isBehind } = this.#replica;
     const knowsMembers = raft?.leader !== null && !isBehind;
     const isDue = knowsMembers && now - known.since >= millis(settings.tombstoneMs);

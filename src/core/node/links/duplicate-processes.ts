@@ -8,7 +8,7 @@ import type { MemberId } from "../../base/ids.ts";
 
 /** One process of a member. */
 export interface Run {
-  /** Drawn at its start; 0 if its hello has none. */
+  /** A random number that the process chose when it started; 0 if its hello has none. */
   readonly start: number;
   /** The remote address of its last link; empty when it is not known. */
   readonly from: string;

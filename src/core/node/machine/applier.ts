@@ -49,7 +49,7 @@ const AGAIN_AFTER = millis(250);
 const SAVED_VERSION = 1;
 /** The same, if the records of open transactions come in between. */
 const SAVED_WITH_HELD = 2;
-/** Precedes either form: a u32 length, and the names of the machine's topics with commas between them. */
+/** The tag that precedes either form with the machine's topics: a u32 length, and their names separated by commas. */
 const SAVED_WITH_TOPICS = 3;
 const TOPICS_AT = 5;
 

@@ -69,8 +69,8 @@ export function findAcceptedLevel(context: NodeContext, links: Links, id: Member
 }
 
 /**
- * The level that a hello names for this log. After a restart the entry that raised it to BASE_LEVEL
- * may not be known as committed, and peers must not take the log for an old one.
+ * Returns the feature level to announce in a hello. It counts an uncommitted raise to BASE_LEVEL: after
+ * a restart that entry may not be known as committed, and peers must not take the log for an old one.
  */
 export function announcedLevel({ featureLevel, latestFeatureLevel }: State): number {
   return Math.max(featureLevel, Math.min(latestFeatureLevel, BASE_LEVEL));

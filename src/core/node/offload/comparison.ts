@@ -36,7 +36,7 @@ const SILENT = "it does not answer";
 /** An outcome has only a text, so these two are part of the protocol. */
 const DISK_HUNG = "its disk does not respond";
 const REFUSES_PLAINTEXT = "it has a key, and the object is not encrypted";
-/** This placeholder asks only whether objects without a key are welcome. */
+/** A placeholder object, used to ask only whether unencrypted objects are accepted. */
 const NO_OBJECT: StoredObject = {
   name: "none",
   keyId: "",

@@ -140,8 +140,8 @@ export class StoreCheck {
       const prefix = (newest[0] as ObjectRow).name;
       if ((yield* steps.perform({ kind: "list", prefix, token: null })).objects.length > 0) return;
     }
-    // A recent claim shows that the store is right and has lost the objects, so the work goes on.
-    // OLD DATA 0.2: its claims were written without proof.
+    // A recent claim shows that this is the right store and has lost the objects, so the work goes on.
+    // OLD DATA 0.2: it wrote claims without checking the store, so those do not count.
     const claims = yield* listClaims(steps, steps.writer);
     const recent = this.#table.use.claims.slice(-PROBES_MAX).filter(namesGrace);
     if (!claims.some(({ nonce }) => recent.includes(nonce))) throw found || new Problem(why);

@@ -66,7 +66,10 @@ export class ObjectSweep {
     );
   }
 
-  /** An entry that adopts counts only once it is committed, and one that marks at once. */
+  /**
+   * Whether the log marks the cluster as a copy. Setting the mark counts at once, and clearing it only
+   * once committed.
+   */
   get isCopy(): boolean {
     const { settings, committed } = this.#steps.context.replica.state;
     return [settings.changesAt(), settings.changesAt(committed.index)].some(isMarkedAsCopy);

@@ -86,7 +86,7 @@ export class Trims {
     return { startOffset: state.startOffsetAt(index), ...(keptFrom === null ? {} : { keptFrom }) };
   }
 
-  /** The furthest trims that a leader announced to this node. Those of a leader of 0.6 may be lost. */
+  /** The furthest trims that a leader has announced to this node. Those of a 0.6 leader may never commit. */
   get announced(): Trimmed {
     return further(this.#announced, this.#replica.log.notedTrim);
   }

@@ -45,7 +45,7 @@ import type { Replica } from "../replica.ts";
 export const BACKUP_TIMEOUT = millis(60_000);
 /** The longest duration of a backup. */
 export const BACKUP_TIME_MAX = millis(24 * 3_600_000);
-/** At a hole of the archive, a backup reads again after this time, and at most so often. */
+/** The delay before a backup retries a read at a hole of the archive, and the most retries. */
 const REREAD_AFTER = millis(250);
 const REREADS_MAX = 40;
 

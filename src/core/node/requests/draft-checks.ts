@@ -42,7 +42,10 @@ export function validateDraft(parts: CheckParts, now: Instant, draft: Draft): Fa
   return control === undefined ? null : validateChange(parts, now, control);
 }
 
-/** COMPAT 0.7: its members could not read the key, and would drop the setting. */
+/**
+ * Whether a draft needs feature level 6. COMPAT 0.7: its members cannot read a key, and would drop the
+ * window setting.
+ */
 function needsKeysLevel({ idempotency, control }: Draft): boolean {
   if (control?.kind !== "topic") return idempotency !== undefined;
   return control.change.kind !== "delete" && Boolean(control.change.settings.idempotencyWindowMs);

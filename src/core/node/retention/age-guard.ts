@@ -123,7 +123,10 @@ export class AgeGuard {
     );
   }
 
-  /** OLD DATA 0.1c: its state has no gaps. A segment that spans more than the limit may hide one. */
+  /**
+   * Finds segments that span more time than the limit, and so may hide a gap. OLD DATA 0.1c: its state
+   * records no gaps.
+   */
   #longSegments(ageMsMax: number): readonly Gap[] {
     const { summary, start, extents } = this.#replica.log;
     // The first entries of a log have no time.

@@ -27,7 +27,7 @@ const ROWS_MAX = 500;
 const PAUSE = millis(10);
 /** A full table gives up this share at once, so that few newcomers need an entry for it. */
 const ROOM_SHARE = 1 / 1000;
-/** Memory is freed for a few more newcomers than the present one, for the same reason. */
+/** Extra memory that is freed for a few more rows than the present one, for the same reason. */
 const EXTRA_BYTES = 16_384;
 
 type FullTable = AgeingTable | "table-bytes";

@@ -14,7 +14,7 @@ import type { Duty } from "../duty.ts";
 import type { Live } from "../live.ts";
 import { pause, resultOf, type Task, TaskRunner } from "../task.ts";
 
-/** Most clients commit by themselves within this time. */
+/** How long the leader waits before it commits. Most clients commit by themselves within this time. */
 const DELAY = millis(1000);
 const GROUP_PAUSE = millis(1);
 /** The search for a gap's start goes back over at most this many markers. */
@@ -22,7 +22,7 @@ const MARKERS_MAX = 1024;
 /** The most offsets in one commit. They fit even with the longest metadata. */
 const COMMIT_OFFSETS = 200;
 
-/** Offsets that only markers have. */
+/** A range of offsets that contains only markers. */
 interface Gap {
   readonly start: Offset;
   readonly end: Offset;
@@ -31,9 +31,9 @@ interface Gap {
 export class GapCommits implements Duty {
   readonly #context: NodeContext;
   readonly #runner: TaskRunner;
-  /** The groups that have changed since they were looked at; null unless this node leads a restored cluster. */
+  /** The groups that have changed since they were last checked; null unless this node leads a restored cluster. */
   #changed: Set<string> | null = null;
-  /** Null for a partition that did not end with a gap. Only a restore writes one. */
+  /** Caches each partition's gap, or null if it has none. Only a restore writes one. */
   readonly #gaps = new Map<PartitionId, Gap | null>();
 
   constructor(context: NodeContext) {
@@ -87,12 +87,12 @@ export class GapCommits implements Duty {
     for (const [member, own] of this.#findKafkaOffsets(name)) {
       const moved = own.flatMap(({ partition, offset, metadata, negative }) => {
         const gap = negative === undefined ? this.#gaps.get(partition) : null;
-        // It has no leader epoch, because the old one ends before the gap.
+        // Omits the leader epoch, because the old one ends before the gap.
         return gap && gap.start <= offset && offset < gap.end
           ? { partition, offset: gap.end, metadata }
           : [];
       });
-      // The entry of this commit brings the next visit.
+      // Commits one chunk. Its entry changes the group, which triggers the visit for the next.
       if (moved.length > 0) return this.#commit(name, member, moved.slice(0, COMMIT_OFFSETS));
     }
     return true;
@@ -116,7 +116,7 @@ export class GapCommits implements Duty {
     const { replica, gate, now } = this.#context;
     const leadership = gate.enter();
     const { groups, end } = replica.state;
-    // A member may just have gone back to an earlier offset.
+    // Waits for uncommitted changes, in which a member may just have gone back to an earlier offset.
     if (leadership === null || groups.hasUncommittedChange(group)) return false;
     const by = { member, generation: groups.generationOf(group) };
     const change = { kind: "commit", group, by, offsets } as const;

@@ -108,7 +108,7 @@ export class LimitWatch implements Duty {
     const logged = this.#near.get(name)?.effect ?? -1;
     const effect = inUse >= (logged === 1 ? FAR : NEAR_SHARE) * max ? 1 : 0;
     this.#near.set(name, { effect, countAt: after(now, COUNT_EVERY) });
-    // No key is forgotten early, so those whose windows have ended are no trouble.
+    // Idempotency keys are never evicted early, so a table full of expired ones needs no warning.
     if (effect <= logged || (effect === 0 && name === "idempotency-keys")) return;
     const facts = { limit: name, size, inUse, max, effect: EFFECTS[effect] ?? "" };
     this.#context.output.notice("warn", "limit-near", { ...facts, largest: users(), remedy });

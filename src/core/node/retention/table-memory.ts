@@ -13,11 +13,11 @@ import type { Replica } from "../replica.ts";
 import type { Expiry } from "./expiry.ts";
 
 /**
- * A table may have this share of the limit even if the others have used it up, so that no table stops
- * every other use of the cluster. Appends need the most.
+ * The share of the limit that each table may use even if the others have used it up, so that no table
+ * starves the rest. Producers get the most, because appends need them.
  */
 const ASSURED_SHARE = { producers: 1 / 8, other: 1 / 32 };
-/** Room is made in small steps, and a large entry may need several. */
+/** The most rounds of eviction for one entry. Each frees little, so a large entry may need several. */
 const ROOM_TRIES = 8;
 
 export class TableMemory {
@@ -56,7 +56,10 @@ export class TableMemory {
   }
 }
 
-/** Uses the fault of the table's own limit, which every client and every earlier member knows. */
+/**
+ * Builds the fault for a lack of memory. It reuses that of the table's own limit, which older clients
+ * and members know.
+ */
 function describeLack({ topics }: State, { table, bytes }: Growth, lackingBytes: number): Fault {
   switch (table) {
     case "producers":

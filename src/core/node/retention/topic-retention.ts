@@ -171,8 +171,8 @@ export class TopicRetention {
   }
 
   /**
-   * The sizes of whole files would count other topics against `default`. Only the archive's tables
-   * say what belongs to it.
+   * Whether the size limit of `default` must be computed from the archive's tables. Once there are
+   * other topics, the sizes of whole files would count those against it.
    */
   get limitsDefaultSize(): boolean {
     const { topics } = this.#replica.state;

@@ -1,6 +1,6 @@
-// Says in the log that records were removed by hand, and how far the backups reach. Both are settings
-// that operators can neither see nor change, so every member has them after a restart or a failover.
-// removal-wait.ts acts on them.
+// Records in the log that a client has removed records, and how far the backups reach. Both marks are
+// hidden cluster settings, so every member has them after a restart or a failover. removal-wait.ts acts
+// on them.
 
 import { type LogIndex, NO_INDEX, type WallMs } from "../../base/ids.ts";
 import type { SettingChanges } from "../../entries/cluster-settings.ts";
@@ -11,15 +11,15 @@ const BACKED_UP = "backed-up-index";
 
 type Numbers = Readonly<Record<string, number | null>>;
 
-/** The entry before the first removal that no backup has. Later removals share it. */
+/** Marks the entry before the first removal that no backup covers. Later removals share the mark. */
 export interface RemovalMark {
   readonly index: LogIndex;
   readonly timeMs: WallMs;
-  /** A backup has the entries up to here. It may be an old one. */
+  /** The last index that a backup covers. That backup may be old. */
   readonly backedUpIndex: LogIndex;
 }
 
-/** Null if a backup has followed the last mark. */
+/** Returns the pending mark, or null if a backup has covered it. */
 export function findRemovalMark(changes: SettingChanges): RemovalMark | null {
   const index = ((changes as Numbers)[INDEX] ?? NO_INDEX) as LogIndex;
   const backedUpIndex = findBackedUpIndex(changes) ?? NO_INDEX;

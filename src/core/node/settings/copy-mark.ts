@@ -25,9 +25,9 @@ export function draftCopyMark(isCopy: boolean): Draft {
 export class CopyMark implements Duty {
   readonly #context: NodeContext;
   readonly #voters: VoterSettings;
-  /** This node was started from a copy, and has not seen the mark since. */
+  /** Set if this node was started from a copy, and has not seen the mark in the log since. */
   #isPending: boolean;
-  /** Raft may refuse the proposal, for example during a leadership transfer. */
+  /** When to propose again after Raft has refused, for example during a leadership transfer. */
   #retryAt: Instant = NEVER;
 
   constructor(context: NodeContext, voters: VoterSettings) {

@@ -29,20 +29,20 @@ import {
 import { BACKUP_NEED, type VoterSettings } from "./voter-settings.ts";
 
 const WAIT = "removal-wait-ms";
-/** The end of a wait is computed again after this time, because clocks may be set. */
+/** How often the end of a wait is recomputed, because the wall clock may be changed. */
 const RECHECK_MS = 3_600_000;
-/** After a wait that has run out, members get this share of it to free the space. */
+/** The share of `removal-wait-ms` that members get to free the space after a wait has expired. */
 const FREEING_SHARE = 1 / 24;
 
 export class RemovalWait implements Duty {
   readonly #context: NodeContext;
   readonly #members: VoterSettings;
   readonly #pressure: () => Pressure;
-  /** What the log was last told. See `LogOptions.keepsAtFirst`. */
+  /** The value that was last sent to the log in a "keep". See `LogOptions.keepsAtFirst`. */
   #keptAfter: LogIndex | null;
   /** When the wait that ends at `endMs` is looked at again. */
   #check: { readonly endMs: number; readonly at: Instant } | null = null;
-  /** On the leader: no removal by hand is after this entry. */
+  /** On the leader: an upper bound for the index of the last removal by a client. */
   #lastRemoval: LogIndex | null = null;
 
   constructor(context: NodeContext, members: VoterSettings, pressure: () => Pressure) {
@@ -61,7 +61,7 @@ export class RemovalWait implements Duty {
     return this.#keptAfter;
   }
 
-  /** For this node's schedule of backups; null if no removal waits for one. */
+  /** The backup that a removal waits for, or null. This node's backup schedule reads it. */
   get awaited(): AwaitedBackup | null {
     const mark = this.#mark;
     if (mark === null) return null;
@@ -79,10 +79,13 @@ export class RemovalWait implements Duty {
 
   // ---- every member keeps the records ----
 
-  /** Runs in the turn that commits a mark, and so before a checkpoint lets the log free anything for it. */
+  /**
+   * Tells the log what to keep. It runs in the turn that commits a mark, before a checkpoint lets the
+   * log free anything.
+   */
   advance(now: Instant): void {
     const { replica, gate } = this.#context;
-    // An earlier leader may have admitted a removal in any of its entries.
+    // A new leader assumes that any existing entry may be a removal that its predecessor admitted.
     if (gate.isLeading) this.#lastRemoval ??= replica.state.end.index;
     const keptAfter = this.#findKeptAfter(now);
     if (keptAfter === this.#keptAfter) return;
@@ -104,7 +107,10 @@ export class RemovalWait implements Duty {
     return mark.backedUpIndex;
   }
 
-  /** Appends need the space. After an absence, readers wait for this member's compaction. */
+  /**
+   * Whether the wait must end early: appends need the space, or after an absence readers wait for this
+   * member's compaction.
+   */
   get #mustFree(): boolean {
     const { room, absence } = this.#context.replica.log;
     const lacksRoom = room === "scarce" || room === "full" || this.#pressure() !== "plenty";
@@ -127,21 +133,22 @@ export class RemovalWait implements Duty {
     const backedUp = control?.kind === "settings" ? findBackedUpIndex(control.changes) : null;
     if (backedUp === null && !removesRecords(state, draft)) return true;
     const waitMs = state.settings.latest[WAIT];
-    // On a full disk the mark would take the room that the removal needs.
+    // Writes no mark on a full disk, where it would take the room that the removal needs.
     if (waitMs === 0 || leadership.isFull || this.#members.highest(BACKUP_NEED) === null)
       return true;
     const { index: lastIndex } = state.end;
     const mark = findRemovalMark(state.settings.changesAt());
     let changes = markRemoval((lastIndex + 1) as LogIndex, timestamp);
     if (backedUp !== null) {
-      // The backup ends the wait, unless a removal that it lacks gets a mark of its own.
+      // A stored backup ends the wait, so a removal that it does not cover needs a new mark.
       if ((this.#lastRemoval ?? lastIndex) <= backedUp || (mark?.index ?? 0) > backedUp)
         return true;
     } else {
       const lateMs = mark === null ? Infinity : timestamp - mark.timeMs - waitMs;
       this.#lastRemoval = (lastIndex + (lateMs < 0 ? 1 : 2)) as LogIndex;
       if (lateMs < 0) return true;
-      // Backups fail and removals go on. The border moves all the same, or nothing would ever be freed.
+      // Backups keep failing while removals go on. Advances the backup mark anyway, or nothing would
+      // ever be freed.
       if (lateMs < waitMs * FREEING_SHARE) changes = { ...changes, ...markBackup(lastIndex) };
     }
     return leadership.propose(now, controlDraft({ kind: "settings", changes }, timestamp));
@@ -179,7 +186,7 @@ function changeRemovesRecords({ topics, settings }: State, change: TopicChange):
   );
 }
 
-/** Null is no limit, and undefined no change. */
+/** Whether `limit` is stricter than `before`. Null means no limit, and undefined no change. */
 function isLower(limit: number | null | undefined, before: number | null): boolean {
   return (limit ?? Infinity) < (before ?? Infinity);
 }

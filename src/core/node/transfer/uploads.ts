@@ -186,7 +186,8 @@ export class Uploads implements Duty {
   #hasRead(now: Instant, upload: Upload, read: LogRead): void {
     const { replica, output } = this.#context;
     if (read.kind === "failed") {
-      // A refusal would overtake the parts, which the receiver needs even if another peer must send the rest.
+      // Delays the refusal, which would overtake the parts in flight. The receiver needs those even if
+      // another peer sends the rest.
       if (upload.only !== undefined && upload.inFlight.length > 0) return;
       output.notice("warn", "archive-not-sent", { peer: upload.to, why: read.fault.code });
       // This node may have to repair its own archive, which it cannot while that is pinned.
@@ -228,7 +229,10 @@ export class Uploads implements Duty {
   }
 }
 
-/** Whether a gap of this node makes a repair useless. A part of a hole helps, but a file must come whole. */
+/**
+ * Whether this node's own gap keeps it from serving a repair. Part of a hole is useful, but a file must
+ * be sent whole.
+ */
 function prevents(gap: ArchiveGap, { after: before, last, only }: TransferMessage): boolean {
   if (only === undefined) return gap.after < last && before < gap.last;
   const lacksThem = gap.isUnsound !== true && (gap.only ?? only) === only;

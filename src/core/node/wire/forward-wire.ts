@@ -18,7 +18,7 @@ type Change = TopicChange | Extract<Control, { kind: "settings" | "access" }>;
 export interface ForwardedBatch {
   readonly id: string;
   readonly topic: string;
-  /** Null: whichever topic has the name. */
+  /** The topic's id; null for whichever topic has the name. */
   readonly topicId: number | null;
   readonly partition: number;
   readonly count: number;

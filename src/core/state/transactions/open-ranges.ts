@@ -15,7 +15,7 @@ export interface OpenRange {
 /** The key of the link that joins both ends of the list. No producer has this id. */
 const ENDS = -1;
 
-/** `older` and `newer` are keys. */
+/** A node of the list. `older` and `newer` are the keys of its neighbours. */
 interface Link {
   readonly range: OpenRange | null;
   readonly older: number;

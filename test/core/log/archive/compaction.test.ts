@@ -267,7 +267,7 @@ describe("compaction", () => {
       }) as Entry;
     latest.begin(1 as PartitionId, 0 as Offset, 10 as LogIndex);
     latest.add(markerAt(0));
-    latest.hasLaterRecords(1 as PartitionId);
+    latest.noteLaterRecords(1 as PartitionId);
     const remains = [0, 1].map((offset) => latest.remainsOf(markerAt(offset), new Uint8Array()));
     expect(remains).toEqual(["none", "all"]);
   });

@@ -119,7 +119,8 @@ export class Admission {
       const { index } = state.end;
       const fault = memory.reserve(now, findGrowth(state, draft, request.transaction?.id));
       if (fault !== null) admission = { kind: "refused", fault, dependsOn: NO_INDEX };
-      // The draft's own producer or id may have been among the idle rows that have gone.
+      // Admits again if idle rows were evicted, because the draft's own producer or id may have been
+      // among them.
       else if (state.end.index !== index) admission = state.admit(draft, request);
     }
     if (admission.kind === "duplicate")

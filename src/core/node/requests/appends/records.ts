@@ -111,7 +111,10 @@ export class RecordAdmission {
     return (members.length > 1 || leftToOperator !== undefined) && !state.knowsProducerOf(draft);
   }
 
-  /** Answers an append whose idempotency key is in the log and within its window. False for any other. */
+  /**
+   * Answers an append whose idempotency key is already in the log and within its window. Returns false
+   * for any other.
+   */
   maybeTakeRepeat(now: Instant, request: AppendRequest): boolean {
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
     const { gate, replica } = this.#parts;
