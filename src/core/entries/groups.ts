@@ -19,7 +19,7 @@
 
 import { assert } from "../base/assert.ts";
 import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
-import { decodeUtf8, encodeUtf8, utf8Length } from "../base/encoding/utf8.ts";
+import { decodeUtf8, utf8Length } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
 import { isCount, type Offset, type PartitionId } from "../base/ids.ts";
 
@@ -189,7 +189,7 @@ export function encodeGroupChange(change: GroupChange): FrozenBytes {
   const writer = new FieldWriter();
   writer.varint(VERSION);
   writer.varint(KINDS.indexOf(change.kind));
-  writer.view(encodeUtf8(change.group));
+  writer.text(change.group);
   if (change.kind === "generation") putGeneration(writer, change.generation);
   else if (change.kind === "commit") putCommit(writer, change);
   else if (change.kind === "delete-offsets") {
@@ -203,7 +203,7 @@ function putCommit(writer: FieldWriter, { by, offsets }: GroupCommit): void {
   writer.varint(by === null ? 1 : 0);
   if (by !== null) {
     writer.varint(by.generation);
-    writer.view(encodeUtf8(by.member));
+    writer.text(by.member);
   }
   putOffsets(writer, offsets);
 }
@@ -218,9 +218,7 @@ export function putOffsets(writer: FieldWriter, offsets: readonly GroupOffset[])
   for (const { partition, offset, metadata, leaderEpoch = -1, negative = 0 } of offsets) {
     writer.varint(partition);
     writer.varint(offset);
-    // PERF: most offsets have no metadata.
-    if (metadata === "") writer.varint(0);
-    else writer.view(encodeUtf8(metadata));
+    writer.text(metadata);
     if (hasEpochs) writer.varint(leaderEpoch + 1);
     if (hasNegatives) writer.varint(Math.abs(negative));
   }
@@ -233,8 +231,8 @@ export function putGeneration(writer: FieldWriter, generation: Generation): void
   const layout = layoutOf(generation);
   writer.varint(LAYOUTS.indexOf(layout));
   if (protocol !== null) {
-    writer.view(encodeUtf8(protocol.type));
-    writer.view(encodeUtf8(protocol.name));
+    writer.text(protocol.type);
+    writer.text(protocol.name);
   }
   writer.varint(members.length);
   for (const [at, member] of members.entries()) {
@@ -242,9 +240,9 @@ export function putGeneration(writer: FieldWriter, generation: Generation): void
     if (layout === "consumers") putConsumer(writer, member);
   }
   if (former === undefined) return;
-  writer.view(encodeUtf8(former.type));
+  writer.text(former.type);
   writer.varint(former.topics.length);
-  for (const topic of former.topics) writer.view(encodeUtf8(topic));
+  for (const topic of former.topics) writer.text(topic);
 }
 
 function layoutOf({ protocol, members, former }: Generation): (typeof LAYOUTS)[number] {
@@ -257,15 +255,15 @@ function putConsumer(writer: FieldWriter, { consumer, since, ownedSince = [] }: 
   writer.varint(consumer === undefined ? 0 : 1);
   if (consumer === undefined) return;
   const { clientId, host, pattern, named, wantsRanges, isAway } = consumer;
-  for (const text of [clientId, host, pattern]) writer.view(encodeUtf8(text));
+  for (const text of [clientId, host, pattern]) writer.text(text);
   for (const value of [named, wantsRanges, isAway]) writer.varint(Number(value));
   for (const generation of ownedSince) writer.varint(generation - since);
 }
 
 function putMember(writer: FieldWriter, member: GroupMember, before?: GroupMember): void {
-  writer.view(encodeUtf8(member.id));
+  writer.text(member.id);
   writer.varint(member.instance === null ? 0 : 1);
-  if (member.instance !== null) writer.view(encodeUtf8(member.instance));
+  if (member.instance !== null) writer.text(member.instance);
   writer.varint(member.sessionTimeoutMs);
   writer.varint(member.rebalanceTimeoutMs);
   writer.varint(member.since);
@@ -273,7 +271,7 @@ function putMember(writer: FieldWriter, member: GroupMember, before?: GroupMembe
   writer.varint(hasSameTopics ? 1 : 0);
   if (!hasSameTopics) {
     writer.varint(member.topics.length);
-    for (const topic of member.topics) writer.view(encodeUtf8(topic));
+    for (const topic of member.topics) writer.text(topic);
   }
   writer.varint(member.partitions.length);
   let last = 0;
@@ -288,11 +286,11 @@ function putDetails(
   writer: FieldWriter,
   { clientId, host, protocols, assignment }: ClassicDetails,
 ): void {
-  writer.view(encodeUtf8(clientId));
-  writer.view(encodeUtf8(host));
+  writer.text(clientId);
+  writer.text(host);
   writer.varint(protocols.length);
   for (const { name, metadata } of protocols) {
-    writer.view(encodeUtf8(name));
+    writer.text(name);
     writer.view(metadata);
   }
   writer.varint(assignment === null ? 0 : 1);

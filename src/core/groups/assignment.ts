@@ -22,7 +22,7 @@ export function assignPartitions<C extends Consumer>(
 ): Map<PartitionId, C> {
   const sorted = [...consumers].sort((a, b) => (a.id < b.id ? -1 : 1));
   const numbers = new Map<C | null, number>(sorted.map((consumer, at) => [consumer, at]));
-  const topics = subscribersOf(sorted).map(([name, members]): SharedTopic => {
+  const topics = subscribersOf(sorted, partitionsOf).map(([name, members]): SharedTopic => {
     const partitions = partitionsOf(name);
     const owners = partitions.map((id) => numbers.get(ownerOf(id)) ?? -1);
     const share = Math.floor(partitions.length / members.length);
@@ -60,7 +60,7 @@ export function assignRanges<C extends Consumer & { readonly instance: string | 
     (a.instance ?? a.id) < (b.instance ?? b.id) ? -1 : 1,
   );
   const assigned = new Map<PartitionId, C>();
-  for (const [name, members] of subscribersOf(sorted)) {
+  for (const [name, members] of subscribersOf(sorted, partitionsOf)) {
     partitionsOf(name).forEach((id, at, { length }) => {
       const member = members[Math.floor((at * members.length) / length)] as number;
       assigned.set(id, sorted[member] as C);
@@ -69,16 +69,23 @@ export function assignRanges<C extends Consumer & { readonly instance: string | 
   return assigned;
 }
 
-/** The topics, each with the members that want it. Those with the least choice come first. */
-function subscribersOf(consumers: readonly Consumer[]): [string, readonly number[]][] {
+/** The topics that exist, each with the members that want it. Those with the least choice come first. */
+function subscribersOf(
+  consumers: readonly Consumer[],
+  partitionsOf: (topic: string) => readonly PartitionId[],
+): [string, readonly number[]][] {
+  const exists = (name: string): boolean => partitionsOf(name).length > 0;
   const first = consumers[0]?.topics;
   if (consumers.every(({ topics }) => topics === first)) {
     const all = [...consumers.keys()];
-    return [...new Set(first)].sort().map((name) => [name, all]);
+    return [...new Set(first)]
+      .filter(exists)
+      .sort()
+      .map((name) => [name, all]);
   }
   const subscribers = new Map<string, number[]>();
   consumers.forEach(({ topics }, member) => {
-    for (const name of topics) {
+    for (const name of topics.filter(exists)) {
       const others = subscribers.get(name);
       if (others === undefined) subscribers.set(name, [member]);
       else if (others[others.length - 1] !== member) others.push(member);

@@ -4,7 +4,7 @@
 // member takes a group without members for gone after a week of log time.
 
 import { concat, type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
-import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
+import { decodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
 import { type Fault, type GroupFault, limitReached } from "../base/faults.ts";
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
@@ -466,7 +466,7 @@ export function encodeGroups(groups: readonly GroupWithOffsets[]): FrozenBytes {
 
 function encodeGroup(group: GroupWithOffsets): Uint8Array {
   const writer = new FieldWriter();
-  writer.view(encodeUtf8(group.name));
+  writer.text(group.name);
   putGeneration(writer, group.generation);
   writer.varint(group.timestamp);
   writer.varint(group.index);

@@ -2,7 +2,7 @@
 // the partitions, so that a checkpoint encodes only the pages that have changed since the last one.
 // Partition 0 is in the checkpoint's head, not in a page. docs/internals/formats.md has the layout.
 
-import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
+import { decodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";
 import {
   DEFAULT_PARTITION,
@@ -179,17 +179,17 @@ function encodePage(number: number, content: PageContent, index: LogIndex): Uint
     writer.varint(partition.keptFrom);
     writer.varint(partition.changedIndex);
     writer.varint(partition.fenceIndex);
-    writer.view(encodeUtf8(partition.fence));
+    writer.text(partition.fence);
   }
   return writer.written().slice();
 }
 
 function putTopic(writer: FieldWriter, topic: Topic): void {
-  writer.view(encodeUtf8(topic.name));
+  writer.text(topic.name);
   writer.varint(topic.createdIndex);
   writer.varint(topic.createdAt);
   writer.varint(topic.changedIndex);
-  writer.view(encodeUtf8(changedSettings(topic.settings)));
+  writer.text(changedSettings(topic.settings));
   writer.varint(topic.partitions.length);
   let before = 0;
   for (const id of topic.partitions) {

@@ -4,6 +4,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { decodeUtf8, encodeUtf8, utf8Length } from "../../../src/core/base/encoding/utf8.ts";
+import { FieldWriter } from "../../../src/core/base/encoding/varint.ts";
 import { cases } from "../../effort.ts";
 
 test("any string is encoded as by TextEncoder, and decoded again", async () => {
@@ -30,5 +31,22 @@ test("bytes are decoded exactly if TextDecoder decodes them", async () => {
       expect(decodeUtf8(bytes)).toBe(decodeStrictly(bytes));
     }),
     { numRuns: cases(3000) },
+  );
+});
+
+test("a text field has the bytes of its UTF-8, whatever comes before and after it", async () => {
+  const ascii = fc.string({ maxLength: 300, size: "max" });
+  const mixed = fc
+    .tuple(ascii, fc.constantFrom("", "é", "😀", "\ud800"))
+    .map((all) => all.join(""));
+  await fc.assert(
+    fc.property(fc.array(mixed), (texts) => {
+      const [direct, encoded] = [new FieldWriter(), new FieldWriter()];
+      for (const text of texts) {
+        direct.text(text);
+        encoded.view(new TextEncoder().encode(text));
+      }
+      expect(direct.written()).toEqual(encoded.written());
+    }),
   );
 });

@@ -1,7 +1,7 @@
 // A layout describes the bytes of a value once, for writing and for reading. Fields have no tags:
 // they follow each other in the order of the description, as varints and length-delimited bytes.
 
-import { decodeUtf8, encodeUtf8 } from "./utf8.ts";
+import { decodeUtf8 } from "./utf8.ts";
 import { FieldReader, FieldWriter } from "./varint.ts";
 
 export interface Layout<Value> {
@@ -40,7 +40,7 @@ export function count<Value extends number = number>(): Layout<Value> {
 }
 
 export const text: Layout<string> = {
-  write: (writer, value) => writer.view(encodeUtf8(value)),
+  write: (writer, value) => writer.text(value),
   read: (reader) => decodeUtf8(reader.view()) ?? invalid(reader),
 };
 

@@ -1,7 +1,10 @@
 // Converts text to UTF-8 and back.
 
 // The state machines are compiled without the types of Node and browsers, which both have these.
-declare const TextEncoder: new () => { encode(text: string): Uint8Array };
+declare const TextEncoder: new () => {
+  encode(text: string): Uint8Array;
+  encodeInto(text: string, bytes: Uint8Array): { read: number };
+};
 declare const TextDecoder: new (
   encoding: "utf-8",
   options: { readonly fatal: boolean; readonly ignoreBOM: true },
@@ -14,6 +17,11 @@ const lossyDecoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true })
 /** Unpaired surrogates become U+FFFD. */
 export function encodeUtf8(text: string): Uint8Array {
   return maybeAscii(text) ?? encoder.encode(text);
+}
+
+/** Writes a text into as many bytes as it has characters. Returns false if it is not ASCII, and needs more. */
+export function putAscii(bytes: Uint8Array, text: string): boolean {
+  return encoder.encodeInto(text, bytes).read === text.length;
 }
 
 /** The length of `encodeUtf8(text)`. */

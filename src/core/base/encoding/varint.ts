@@ -2,6 +2,7 @@
 // never reads beyond their end.
 
 import { isCount } from "../ids.ts";
+import { encodeUtf8, putAscii } from "./utf8.ts";
 
 /** The number of bytes of `value` as a varint. */
 export function varintLength(value: number): number {
@@ -164,6 +165,19 @@ export class FieldWriter {
     this.#grow(field.length);
     this.#bytes.set(field, this.#at);
     this.#at += field.length;
+  }
+
+  /** Writes UTF-8. PERF: a group can have ten thousand names, and ASCII needs no array for each. */
+  text(text: string): void {
+    const [start, { length }] = [this.#at, text];
+    this.varint(length);
+    this.#grow(length);
+    if (length === 0 || putAscii(this.#bytes.subarray(this.#at, this.#at + length), text)) {
+      this.#at += length;
+      return;
+    }
+    this.#at = start;
+    this.view(encodeUtf8(text));
   }
 
   get length(): number {
