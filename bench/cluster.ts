@@ -142,8 +142,11 @@ async function inRounds({ isRepeated = false, measure }: Part, run: Run): Promis
   });
 }
 
-/** The parts that can also measure another build. */
-const COMPARED_PARTS = ["unary", "stream", "append", "client", "consume", "read"];
+/**
+ * The parts that can also measure another build. Two libraries in one process slow each other down
+ * unequally, so `uses` compares those, each in a process of its own.
+ */
+const COMPARED_PARTS = ["unary", "stream", "append", "consume", "read"];
 
 /**
  * Measures this build and the one in `directory` on the same machine, in turn. Each value is the
@@ -158,6 +161,7 @@ export async function runAgainst(
   const mainFile = path.resolve(directory, "dist/src/main.js");
   if (!existsSync(mainFile)) throw new Error(`${mainFile} is missing: build that directory first`);
   const names = only ?? COMPARED_PARTS;
+  if (names.includes("client")) throw new Error("compare two libraries with `uses --against`");
   const parts = Object.entries(PARTS).filter(([name]) => names.includes(name));
   const isQuick = size === "quick";
   const sizes = {
