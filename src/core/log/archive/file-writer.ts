@@ -2,7 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { freeze } from "../../base/encoding/bytes.ts";
-import type { LogIndex, Position } from "../../base/ids.ts";
+import type { LogIndex, PartitionId, Position } from "../../base/ids.ts";
 import { type Entry, LOG_START, pointAfter } from "../../entries/entry.ts";
 import type { DiskSpace } from "../disk-space.ts";
 import { type Flow, listFiles, perform } from "../flow.ts";
@@ -17,6 +17,9 @@ import { listedAs, TableBuilder } from "./table.ts";
 /** A writer syncs after this many runs, because one long fsync would delay those of appends. */
 const RUNS_UNSYNCED_MAX = 4;
 
+/** A run grows beyond its usual size if it has more partitions than this, so that their packs stay large. */
+const RUN_PARTITIONS = 64;
+
 export interface WriterOptions {
   readonly pace: Pace;
   /** If it is given, the file may use the reserve of a full disk. */
@@ -24,6 +27,8 @@ export interface WriterOptions {
   /** Absent or null: the file gets no packs. */
   readonly packer?: Packer | null;
   readonly runsUnsyncedMax?: number | undefined;
+  /** How far a run with packs may grow. Absent: it does not. */
+  readonly runBytesMax?: number;
 }
 
 /** Writes a new archive file. It counts only once a manifest lists it. */
@@ -31,6 +36,7 @@ export class FileWriter {
   readonly id: number;
   readonly table: TableBuilder;
   readonly #runBytes: number;
+  readonly #runBytesMax: number;
   readonly #runsUnsyncedMax: number;
   readonly #blockSlots: number;
   readonly #reserve: DiskSpace | undefined;
@@ -38,6 +44,7 @@ export class FileWriter {
   readonly #packer: Packer | null;
   #waiting: Entry[] = [];
   #waitingBytes = 0;
+  readonly #waitingPartitions = new Set<PartitionId | null>();
   /** The runs that were written: their size without packs, and on the disk. */
   #writtenBytes = 0;
   #storedBytes = 0;
@@ -55,6 +62,7 @@ export class FileWriter {
     this.#reserve = reserve;
     this.id = id;
     this.#runBytes = runBytes;
+    this.#runBytesMax = packer === null ? 0 : (options.runBytesMax ?? 0);
   }
 
   /** Its size without packs. */
@@ -79,8 +87,14 @@ export class FileWriter {
       this.#last = pointAfter(entry);
       this.#waiting.push(isSparse ? withFrame(entry, freeze(new Uint8Array(entry.frame))) : entry);
       this.#waitingBytes += paddedLength(entry.frame.length);
-      if (this.#waitingBytes >= this.#runBytes) yield* this.#writeRun();
+      this.#waitingPartitions.add(listedAs(entry));
+      if (this.#waitingBytes >= this.#fullRunBytes) yield* this.#writeRun();
     }
+  }
+
+  get #fullRunBytes(): number {
+    const wanted = (this.#runBytes * this.#waitingPartitions.size) / RUN_PARTITIONS;
+    return Math.max(this.#runBytes, Math.min(wanted, this.#runBytesMax));
   }
 
   *#writeRun(): Flow<void> {
@@ -90,11 +104,14 @@ export class FileWriter {
     this.table.endRun();
     this.#writtenBytes += this.#waitingBytes + FRAME_ALIGNMENT;
     this.#storedBytes += bytes.length;
+    const isLong = this.#fullRunBytes > this.#runBytes;
     this.#waiting = [];
+    this.#waitingPartitions.clear();
     this.#waitingBytes = 0;
     if (position === 0) yield* this.#withRoom(() => perform({ kind: "create", file }));
     yield* this.#withRoom(() => perform({ kind: "write-at", file, position, parts: [bytes] }));
-    if (this.table.facts.runs % this.#runsUnsyncedMax === 0) yield* perform({ kind: "sync", file });
+    if (isLong || this.table.facts.runs % this.#runsUnsyncedMax === 0)
+      yield* perform({ kind: "sync", file });
   }
 
   /** Sorts the waiting entries by partition, packs them, and adds them to the table. */

@@ -403,7 +403,9 @@ export class Merger implements MergeView {
     const usual = old.every(mayHavePacks) ? archive.packer() : null;
     const packer =
       usual && archive.packer(yield* keepingCompressed(archive.reader, old, usual.compressionOf));
-    const writer = yield* archive.newWriter({ pace, packer });
+    // The memory of a run is a few times its size, so only a large node makes long ones.
+    const runBytesMax = this.#parts.options.cacheBytesMax / 8;
+    const writer = yield* archive.newWriter({ pace, packer, runBytesMax });
     let isUsed = false;
     try {
       const { marks, removed } = yield* this.#copy(old, writer, starts.startOf, request, pace);
