@@ -86,12 +86,18 @@ async function catchesUp(members: Members, client: CairnClient, bytes: number): 
     if (disk !== null && disk.storeBytes < (FILLER_MIB / 2) * 2 ** 20) trimmed.add(name);
     return trimmed.size === present.length;
   });
+  const findTerm = async () => {
+    await client.checkTail();
+    return (await client.status()).term;
+  };
+  const term = await findTerm();
   members.start(absent);
   const isRefused = () => members.hasSaid("it is too large to send");
   const isRestored = () => members.hasSaid(`size ${bytes}\n`, [absent]);
   await until("a member catches up", () => isRestored() || isRefused());
   if (!isRefused() && !members.hasSaid("snapshot-received", [absent]))
     throw new Error("a member has caught up without a snapshot");
+  if ((await findTerm()) > term) throw new Error("the leader has changed during a transfer");
   return !isRefused();
 }
 

@@ -193,7 +193,7 @@ export type ClientRequest =
       readonly requestId: RequestId;
       readonly ids: readonly string[] | null;
       readonly isOpen?: boolean;
-      /** Only those with pending offsets of this group. */
+      /** Selects those with pending offsets of this group, in place of `ids`. */
       readonly group?: string;
       /** Also asks for all producers of these partitions. */
       readonly producersIn?: ReadonlySet<PartitionId>;

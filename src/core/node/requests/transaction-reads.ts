@@ -22,10 +22,12 @@ export function transactionsAnswer(
   }: Extract<ClientRequest, { kind: "read-transactions" }>,
 ): Answer {
   const table = state.transactions;
-  const named = ids?.flatMap((id) => table.get(id) ?? []) ?? (isOpen ? table.open : table.all);
+  const named =
+    group === undefined
+      ? (ids?.flatMap((id) => table.get(id) ?? []) ?? (isOpen ? table.open : table.all))
+      : table.withOffsetsIn(group);
   const transactions = named
     .filter(({ phase }) => !isOpen || phase === "open")
-    .filter(({ offsets }) => group === undefined || offsets.some((each) => each.group === group))
     .map((producer) => infoOf(state, producer));
   return {
     kind: "transactions",

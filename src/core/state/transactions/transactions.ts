@@ -17,6 +17,8 @@
 // - All markers of a transaction precede the records of its producer's next one.
 
 import { assert } from "../../base/assert.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../../base/encoding/utf8.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { DEFAULT_PARTITION, type LogIndex, type PartitionId, type WallMs } from "../../base/ids.ts";
@@ -77,6 +79,8 @@ export class TransactionTable {
   readonly #byId: VersionedMap<string, Producer>;
   /** A subset of `#byId`. */
   readonly #open: VersionedMap<string, Producer>;
+  /** The ids with pending offsets, in one part for each group. The key is that part, and the id. */
+  readonly #pending: VersionedMap<string, string>;
   /** The transactional id of each producer id. */
   readonly #ids: VersionedMap<number, string>;
   /** The markers that are owed, by producer id. */
@@ -100,6 +104,7 @@ export class TransactionTable {
       weighTransactionalId,
     );
     this.#open = new VersionedMap(history);
+    this.#pending = new VersionedMap(history, undefined, undefined, Number.parseFloat);
     this.#ids = new VersionedMap(history);
     this.#markers = new VersionedMap(history);
     for (const producer of from.producers) this.#set(producer.id, producer);
@@ -124,6 +129,14 @@ export class TransactionTable {
 
   get(id: string): Producer | null {
     return this.#byId.committed(id) ?? null;
+  }
+
+  /** The open transactions that have offsets of a group. PERF: each consumer that starts asks for them. */
+  withOffsetsIn(group: string): Producer[] {
+    return this.#pending
+      .committedIn(hashGroup(group))
+      .flatMap((id) => this.get(id) ?? [])
+      .filter(({ offsets }) => offsets.some((each) => each.group === group));
   }
 
   // ---- for the leader: with everything in the log ----
@@ -377,7 +390,12 @@ export class TransactionTable {
 
   /** Undefined forgets the id. */
   #set(id: string, producer: Producer | undefined): void {
-    const before = this.#byId.get(id)?.producerId;
+    const { producerId: before, offsets: pending = [] } = this.#byId.get(id) ?? {};
+    if (pending !== producer?.offsets) {
+      for (const { group } of pending) this.#pending.delete(`${hashGroup(group)} ${id}`);
+      for (const { group } of producer?.offsets ?? [])
+        this.#pending.set(`${hashGroup(group)} ${id}`, id);
+    }
     if (before !== undefined && before !== producer?.producerId) this.#ids.delete(before);
     if (producer !== undefined) {
       const { producerId, phase, partitions, offsets } = producer;
@@ -409,6 +427,10 @@ function isRetry(change: TransactionChange, producer: Producer): boolean {
   if (!change.raisesEpoch) return phase !== "open" && isSame(change.by, producer);
   const cause = isSame(change.by, previous) ? previous?.raisedBy : null;
   return cause === "end" || (cause === "timeout" && change.outcome === "abort");
+}
+
+function hashGroup(group: string): number {
+  return crc32c(encodeUtf8(group));
 }
 
 function isSame(a: ProducerEpoch | null, b: ProducerEpoch | null): boolean {
