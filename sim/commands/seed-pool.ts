@@ -35,11 +35,14 @@ export interface PoolOptions {
 
 /**
  * Workers have 64 MB for young objects, four times the default: most objects of a run die young, so
- * fewer collections save time. They compile each function at its first call, because a run calls
- * thousands of them; the first ten seeds then take a fifth less.
+ * fewer collections save time. Their heaps also start large, which saves full collections. They
+ * compile each function at its first call, because a run calls thousands of them; the first ten
+ * seeds then take a fifth less.
  */
 export const ENGINE_OPTIONS: readonly string[] = [
+  "--min-semi-space-size=64",
   "--max-semi-space-size=64",
+  "--initial-old-space-size=256",
   "--always-sparkplug",
   "--no-lazy-feedback-allocation",
 ];
