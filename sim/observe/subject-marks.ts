@@ -153,8 +153,9 @@ export class SubjectMarks implements Observer {
 
   #runWritten({ file, position, parts }: Extract<DiskOperation, { kind: "write-at" }>): void {
     const [bytes = new Uint8Array()] = parts;
+    const id = idOfArchived(file) ?? 0;
     for (let at = 0; at < bytes.length; at += FRAME_ALIGNMENT) {
-      const pack = packAt(bytes, at, packSalt(idOfArchived(file) ?? 0, position + at));
+      const pack = packAt(bytes, at, packSalt(id, position + at));
       if (pack !== null) this.#reach("pack-written");
       if (pack !== null && readyPartOf(pack) !== null) this.#reach("ready-pack-written");
     }

@@ -355,7 +355,9 @@ export class SimDisk implements Disk, DiskView {
   /** Whether something that the node needs cannot be read as it was written. */
   get isDamaged(): boolean {
     if (this.#written !== null || this.#tampered.size > 0) return true;
-    return [...this.#names.seen].some(([file, { isWrong }]) => isWrong && this.#isVital(file));
+    for (const [file, { isWrong }] of this.#names.seen)
+      if (isWrong && this.#isVital(file)) return true;
+    return false;
   }
 
   get hasOnlyRot(): boolean {

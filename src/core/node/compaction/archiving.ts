@@ -196,7 +196,7 @@ export class Archiving implements Duty {
   #followPins(): void {
     const { replica, duties, now } = this.#context;
     if (replica.isPinned) this.#roundTrimIndex = null;
-    if (this.#isHeldUp) duties.notify((duty) => duty.onPinsInTheWay?.(now(), "disk-full"));
+    if (this.#isHeldUp) duties.notify("onPinsInTheWay", now(), "disk-full");
   }
 
   // ---- when a round is due ----

@@ -184,7 +184,7 @@ export class DiskBudget implements Duty {
     if (pressure === before) return;
     this.#pressure = pressure;
     this.#hasRemoved = false;
-    this.#context.duties.notify((duty) => duty.onPressure?.(now, pressure));
+    this.#context.duties.notify("onPressure", now, pressure);
     if (pressure === "full") this.#explain(now, "full", "this disk has no room for more records");
     else if (before === "plenty") this.#explain(now, "scarce", "this disk will soon be full");
     else if (before === "full")
