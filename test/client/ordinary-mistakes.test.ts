@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import { connect } from "../../src/client/client.ts";
 import { TestServer } from "../api/service/grpc-harness.ts";
@@ -114,6 +115,19 @@ test("given addresses stay in use when members have unreachable ones", async () 
   expect(cluster.texts).toHaveLength(8);
   client.close();
   await Promise.all(started.map((server) => server.stop()));
+});
+
+test("a failed append that nobody awaits is reported before an exit after close", async () => {
+  const { address } = await servers.start("n1");
+  const script = `
+    import { connect } from "cairnlog/client";
+    const client = connect({ addresses: ["${address}"] });
+    client.append([{ value: "a" }], { expectedEndOffset: 7 });
+    await client.close();
+    process.exit(0);`;
+  const child = spawn(process.execPath, ["--input-type=module", "-e", script]);
+  const [said, [code]] = await Promise.all([text(child.stderr), once(child, "close")]);
+  expect([code, said]).toEqual([1, expect.stringContaining("offset-mismatch")]);
 });
 
 test("a client that is destroyed while it connects does not keep the process running", async () => {
