@@ -137,9 +137,10 @@ const align = (title: string, cells: readonly string[], last: string): string =>
 
 const HEAD: string =
   "CPU and wall time are in µs for a record, or for a call (†). The slowest call is in ms.\n" +
+  "The ratio divides the CPU of client and server by that of the floor, which the last column names.\n" +
   align(
     "use, bytes",
-    ["client", "server", "wall", "slowest", "its CPU", "its wall", "ratio"],
+    ["client", "server", "wall", "slowest", "fl. CPU", "fl. wall", "ratio"],
     "floor",
   );
 

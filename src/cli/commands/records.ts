@@ -78,7 +78,7 @@ export function addConsume(root: Command): void {
       .addOption(
         new Option(
           "-g, --group <NAME>",
-          "continue this group, and commit what is written",
+          "follow as this group, and commit what is written",
         ).conflicts("partition"),
       ),
   )

@@ -241,7 +241,7 @@ function describeNextSteps(
   const page = `docs/operate/${isCompose ? "one-node" : "production"}.md`;
   const install = isCompose ? "" : "install Cairn and its unit, ";
   const copy =
-    "- Keep a copy of this folder in a safe place. It has the only keys of the backups and the certificates.";
+    "- Keep a copy of this folder in a safe place. It has the only keys of the certificates and of any backups.";
   const title = `The next steps (in full: ${page}):`;
   if (added.length === 0)
     return [

@@ -35,7 +35,7 @@ export async function loadPartitionChoice(
     if (given !== undefined || flags.partitionBy === "key") return given;
     if (partition === undefined || count === 1) return undefined;
     if (partition >= count)
-      return `names partition ${partition}, but ${topic} has ${count}: add partitions, or --partition-by key`;
+      return `names partition ${partition}, but ${topic} has only 0 to ${count - 1}: add partitions (or import all lines into an empty topic with --partition-by key, so that no key is split)`;
     const ofKey = mustAgree && key ? partitionOfKey(Buffer.from(key), count) : partition;
     if (ofKey === partition) return partition;
     const what = `names partition ${partition}, but its key selects ${ofKey} in the compacted topic ${topic}`;
