@@ -101,6 +101,28 @@ test(
 );
 
 test(
+  "a table that was cut off catches up with a partition that was trimmed to its end meanwhile",
+  calm(async (client, _, { cluster, connect, spawn }) => {
+    const topic = await create(client);
+    await topic.append([{ key: "a", value: 1 }]);
+    const opened = Promise.withResolvers<Table<unknown>>();
+    void spawn("reader", async () => {
+      const own = connect();
+      opened.resolve(await own.table(own.topic("t", { codec: "json" })));
+    });
+    const table = await opened.promise;
+    cluster.isolate("reader");
+    await sleep(60_000);
+    await topic.append([{ key: "b", value: 2 }]);
+    await topic.raw.trim(2, { partition: 0 });
+    expect([...table]).toEqual([["a", 1]]);
+    cluster.heal();
+    await table.waitFor();
+    expect([...table]).toEqual([]);
+  }),
+);
+
+test(
   "a table that rests for many times tombstoneMs does not load again",
   alone(async (client) => {
     const topic = await create(client, 1, { tombstoneMs: 10_000 });
