@@ -136,7 +136,7 @@ export function* restoreInto(
     losses: all,
     offloaded,
   } = cut
-    ? yield* cut.end(check, options.objects.open)
+    ? yield* cut.end(check, backupTime(whole), options.objects.open)
     : { state: check.state, losses: { ...noLosses(), trims: check.trims }, offloaded: new Set() };
   const { trims, ...losses } = all;
   // `allowsMissing` accepts losses by compaction. They must not rule out --exact, which alone gets the
@@ -200,8 +200,12 @@ function expectExact(
   throw new Failure([what, ...lines, ...adviseTime(losses)], "bad-input");
 }
 
-export function endsBefore({ manifest, check }: VerifiedBackup, ms: number): boolean {
-  return ms > Math.max(Date.parse(manifest.time), check.point.timestamp);
+export function endsBefore(backup: VerifiedBackup, ms: number): boolean {
+  return ms > backupTime(backup);
+}
+
+function backupTime({ manifest, check }: VerifiedBackup): number {
+  return Math.max(parseUtcText(manifest.time), check.point.timestamp);
 }
 
 /** An object that was stored after the cut cannot be used, because it may have later records too. */

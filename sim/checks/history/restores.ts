@@ -185,11 +185,14 @@ function validateRestore(
   }
 }
 
-function difference(
+type ReportedLosses = Pick<RestoredLog, "missing" | "doubtful" | "hidden" | "mayLackTopics">;
+
+/** How the restored batches differ from the log of that time, beyond what the restore has reported. */
+export function difference(
   { visible, stored }: Batches,
   then: readonly EntryHead[],
   all: readonly EntryHead[],
-  { missing, doubtful, hidden }: RestoredLog,
+  { missing, doubtful, hidden, mayLackTopics }: ReportedLosses,
   untilMs: number,
 ): string | null {
   const state = State.empty(Number.MAX_SAFE_INTEGER);
@@ -234,11 +237,13 @@ function difference(
   const compacted = all.filter(makesCompacted).map(({ control }) => {
     return control?.kind === "topic" ? control.change.name : "";
   });
+  const unnamed = mayLackTopics ? findDeletedTopics(all.slice(then.length)) : [];
   const lost = then.find((head) => {
     if (!decided.has(head.index) || shown.has(head.index)) return false;
     if (state.isTrimmed(head) && !isOffloaded(state, head)) return false;
     const { id, offset, count } = spanOf(head) as PartitionSpan;
     const { topic = "", partition } = state.topics.placeOf(id) ?? {};
+    if (unnamed.includes(topic) && !kept.has(head.index)) return false;
     const isReported = [...missing, ...doubtful, ...hidden].some((gap) => {
       // Of a deleted topic the restore may know only the name.
       const isHere =
@@ -248,6 +253,12 @@ function difference(
     return !isReported && (kept.has(head.index) || !compacted.includes(topic));
   });
   return lost === undefined ? null : `lacks ${printOf(lost)}, and does not report that`;
+}
+
+function findDeletedTopics(heads: readonly EntryHead[]): string[] {
+  return heads.flatMap(({ control }) =>
+    control?.kind === "topic" && control.change.kind === "delete" ? control.change.name : [],
+  );
 }
 
 /**

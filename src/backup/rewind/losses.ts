@@ -26,6 +26,8 @@ export interface Losses {
   readonly reconfigured: string[];
   /** A transaction counts as ended by a timeout that its producer had at another time. */
   assumesTimeout?: true;
+  /** Topics of that time may have been deleted so long ago that the backup lacks even their names. */
+  mayLackTopics?: true;
   /** The last time before the cut at which consumers and transactions are known exactly. */
   exactUntil?: string;
   /** Trims that let the partitions begin after `missing`, since readers would wait for those records. */
@@ -68,6 +70,10 @@ export function describeLosses(losses: Omit<Losses, "trims">): [string, ...strin
   if (losses.assumesTimeout)
     found.push([
       "a transaction whose markers are gone is taken as ended by then, by its producer's usual timeout",
+    ]);
+  if (losses.mayLackTopics)
+    found.push([
+      "topics that were deleted over seven days before the backup may be missing; an older backup may have them",
     ]);
   return found;
 }

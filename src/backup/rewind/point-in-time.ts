@@ -187,10 +187,12 @@ export class PointInTime {
   }
 
   /** The whole backup was checked. Throws if the cut is before all its records. */
-  *end({ state: final, baseTrims }: BackupCheck, open: ObjectCheck["open"]): Procedure<Cut> {
+  *end(check: BackupCheck, backupMs: number, open: ObjectCheck["open"]): Procedure<Cut> {
+    const { state: final, baseTrims } = check;
     const losses = noLosses();
     if (this.#rewind !== null) {
       const { checkpoint, offloaded } = yield* this.#rewind.end(losses, open);
+      if (this.#rewind.mayLackTopics(backupMs)) losses.mayLackTopics = true;
       const state = stateOf(checkpoint);
       this.#expectRecords(state);
       yield* this.#write({ kind: "checkpoint", checkpoint });

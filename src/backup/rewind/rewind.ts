@@ -29,6 +29,7 @@ import {
   spanOf,
 } from "../../core/entries/entry.ts";
 import { RESTORE_MARK, type TopicSettings } from "../../core/entries/topics.ts";
+import { OBSOLETE_MS } from "../../core/log/archive/merger.ts";
 import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
 import { decodeEarlierMachine, encodeEarlierMachine } from "../../core/state/earlier-machine.ts";
 import { PRODUCERS_MAX } from "../../core/state/producers.ts";
@@ -92,6 +93,8 @@ export class Rewind {
   #isOver = false;
   /** The earlier state is the one at the cut. */
   #isExact = false;
+  /** The changes explain all partition ids up to the later state. Set by `end`. */
+  #knowsAllCreations = false;
 
   constructor(untilMs: number, sources: RewindSources) {
     const { older, checkpoints, origin, later } = sources;
@@ -284,6 +287,14 @@ export class Rewind {
     return { checkpoint, offloaded: new Set(offloaded.map(({ name }) => name)) };
   }
 
+  /**
+   * Whether a topic of that time may be unknown. By `backupMs`, the archive may have dropped both its
+   * creation and its deletion, which leaves only partition ids that no change explains.
+   */
+  mayLackTopics(backupMs: number): boolean {
+    return !this.#isExact && backupMs - this.#untilMs >= OBSOLETE_MS && !this.#knowsAllCreations;
+  }
+
   /** Aborts what was not committed at the cut. */
   #ranges(
     { groups }: StateAt,
@@ -316,9 +327,9 @@ export class Rewind {
     const known = this.#earlier.topics.all;
     // Partitions are numbered as they are created. If a creation is missing, a deleted topic gets new
     // numbers, or it could get the records of another.
-    const isComplete = replayed(known, this.#changes, firstId).nextId === endId;
+    this.#knowsAllCreations = replayed(known, this.#changes, firstId).nextId === endId;
     const before = this.#changes.filter((change) => change.index <= index);
-    const { topics, nextId } = replayed(known, before, isComplete ? firstId : endId);
+    const { topics, nextId } = replayed(known, before, this.#knowsAllCreations ? firstId : endId);
     for (const topic of this.#later.topics.all) {
       if (topic.createdIndex > index && topic.createdAt > this.#untilMs) continue;
       const then = topics.get(topic.name);

@@ -26,6 +26,7 @@ export function shortfallOf(
   const losses = describeLosses({
     ...{ missing, doubtful, hidden, compacted, rewound: topic === undefined ? rewound : [] },
     reconfigured: reconfigured.filter(isWanted),
+    ...(restored.mayLackTopics && topic === undefined && { mayLackTopics: true }),
   });
   const mayBeLost = losses.map(([what, ...places]) => what + places.join(";").replace(/ +/g, " "));
   const isShort = untilMs !== null && endsBefore(restored, untilMs);

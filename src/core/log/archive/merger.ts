@@ -468,7 +468,7 @@ function copyBytesMaxOf({ figures }: Headroom): number {
 }
 
 /** Replaced fences and the changes of deleted topics stay this long, for a restore to their time. */
-const OBSOLETE_MS = 7 * 24 * 3_600_000;
+export const OBSOLETE_MS: number = 7 * 24 * 3_600_000;
 
 function isNeeded(head: EntryHead, startOf: StartOf, request?: Request): boolean {
   const isOld = request !== undefined && request.time - head.timestamp >= OBSOLETE_MS;
