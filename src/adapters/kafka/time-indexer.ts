@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type SearchContext, TimeSearch } from "../../api/kafka/broker/records/time-search.ts";
 import { Caller } from "../../api/service/caller.ts";
-import { isUnfinished } from "../../core/entries/topics.ts";
+import { isUnfinished, type PartitionInfo, type TopicPlace } from "../../core/entries/topics.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
 const OPENING_POLL_MS = 200;
@@ -65,13 +65,17 @@ export class TimeIndexer {
     const { service, caller, times } = this.#context;
     const topics = await service.topics.read(caller, null);
     if ("code" in topics) return;
-    times.keepOnly(topics.flatMap(({ partitions }) => partitions));
-    for (const { name, partitions } of topics.filter((topic) => !isUnfinished(topic))) {
-      for (const [partition, info] of partitions.entries()) {
-        if (info.endOffset - times.nextOffsetOf(info) >= RECORDS_MIN)
-          await this.#index(new TimeSearch(this.#context, { name, partition }, info));
+    const known: PartitionInfo[] = [];
+    const due: [TopicPlace, PartitionInfo][] = [];
+    await service.slices.each(topics, (topic) => {
+      for (const [partition, info] of topic.partitions.entries()) {
+        if (times.has(info.id)) known.push(info);
+        if (!isUnfinished(topic) && info.endOffset - times.nextOffsetOf(info) >= RECORDS_MIN)
+          due.push([{ name: topic.name, partition }, info]);
       }
-    }
+    });
+    times.keepOnly(known);
+    for (const [place, info] of due) await this.#index(new TimeSearch(this.#context, place, info));
   }
 
   async #index(search: TimeSearch): Promise<void> {

@@ -1,8 +1,10 @@
 // Finds what the doctor needs to know of all topics. PERF: an agent asks every few seconds, and a
-// cluster may have 200,000 topics, so they are only gone through again after a change.
+// cluster may have 200,000 topics, so they are only gone through again after a change, and each call
+// goes through a limited number of them. With more topics, a result is a few calls old.
 
 import { parseRetryTopic } from "../../base/dead-letters.ts";
-import { DEFAULT_TOPIC, isUnfinished, largestLimitOf, RESTORE_MARK } from "../../entries/topics.ts";
+import { type Steps, withoutPauses } from "../../base/steps.ts";
+import { DEFAULT_TOPIC, isUnfinished, messageLimitOf, RESTORE_MARK } from "../../entries/topics.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
 
@@ -14,21 +16,38 @@ interface SurveyedTopics {
   readonly messageBytesMax: number;
 }
 
+/** About 15 ms of work. */
+export const STEP_TOPICS = 20_000;
+
 export class TopicSurvey {
-  #last: { readonly inputs: readonly unknown[]; readonly found: SurveyedTopics } | null = null;
+  /** What the latest survey began with. */
+  #inputs: readonly unknown[] = [];
+  #running: Steps<SurveyedTopics> | null = null;
+  #found: SurveyedTopics | null = null;
 
   take(context: NodeContext): SurveyedTopics {
     const { topics, settings, committed } = context.replica.state;
     // Every cluster has the topic `default`, so it counts only once it is used.
     const isDefaultUsed = committed.endOffset > 0;
     const inputs = [topics.all, settings.committed, topics.offload.topics.length, isDefaultUsed];
-    if (!this.#last?.inputs.every((input, nth) => input === inputs[nth]))
-      this.#last = { inputs, found: surveyTopics(context, isDefaultUsed) };
-    return this.#last.found;
+    if (this.#running === null && inputs.some((input, nth) => input !== this.#inputs[nth])) {
+      this.#inputs = inputs;
+      this.#running = surveyTopics(context, isDefaultUsed);
+    }
+    const step = this.#running?.next();
+    if (step?.done) [this.#found, this.#running] = [step.value, null];
+    if (this.#found !== null) return this.#found;
+    // The first call has no earlier result to give.
+    this.#found = withoutPauses(this.#running as Steps<SurveyedTopics>);
+    this.#running = null;
+    return this.#found;
   }
 }
 
-function surveyTopics({ options, replica }: NodeContext, isDefaultUsed: boolean): SurveyedTopics {
+function* surveyTopics(
+  { options, replica }: NodeContext,
+  isDefaultUsed: boolean,
+): Steps<SurveyedTopics> {
   const { topics } = replica.state;
   const isLimited = (topic: Topic | null): boolean => {
     if (topic === null) return false;
@@ -40,17 +59,19 @@ function surveyTopics({ options, replica }: NodeContext, isDefaultUsed: boolean)
     (options.retentionMs ?? options.retentionBytes) !== null ||
     isLimited(topics.get(DEFAULT_TOPIC));
   const unlimited = isDefaultUsed && !isDefaultLimited ? [DEFAULT_TOPIC] : [];
-  const [finished, unfinished]: [Topic[], SurveyedTopics["unfinished"][number][]] = [[], []];
-  for (const topic of topics.all) {
+  const unfinished: SurveyedTopics["unfinished"][number][] = [];
+  let messageBytesMax = 0;
+  for (const [nth, topic] of topics.all.entries()) {
+    if (nth > 0 && nth % STEP_TOPICS === 0) yield STEP_TOPICS;
     const { name, settings } = topic;
     if (isUnfinished(topic)) unfinished.push({ name, restore: settings[RESTORE_MARK] ?? "" });
     else {
-      finished.push(topic);
+      // A restore raises its topic's limit only while it fills it.
+      messageBytesMax = Math.max(messageBytesMax, messageLimitOf(settings) ?? 0);
       // Workers trim their retry topics.
       if (name !== DEFAULT_TOPIC && !isLimited(topic) && parseRetryTopic(name) === null)
         unlimited.push(name);
     }
   }
-  // A restore raises its topic's limit only while it fills it.
-  return { unlimited, unfinished, messageBytesMax: largestLimitOf(finished) };
+  return { unlimited, unfinished, messageBytesMax };
 }

@@ -108,6 +108,10 @@ export class TimeIndex {
     return Math.max(localStartOf(partition), this.#partitions.get(partition.id)?.endOffset ?? 0);
   }
 
+  has(id: number): boolean {
+    return this.#partitions.has(id);
+  }
+
   /** Forgets other partitions, and records that are trimmed or offloaded. */
   keepOnly(partitions: readonly PartitionInfo[]): void {
     const starts = new Map<number, number>(partitions.map((each) => [each.id, localStartOf(each)]));
