@@ -13,6 +13,7 @@ import { commandOf, freeAddresses } from "../kafka/brokers.ts";
 
 export const MEMORY_BYTES = 256_000_000;
 /** The events with which an agent says that it lacks memory. */
+const LEADERSHIP = /became-leader|leader-changed|hands-over|disk-hung|commit-stalled/;
 const WARNINGS = /limits-exceed-memory|memory-low|overloaded/;
 
 type Launch = readonly [program: string, words: readonly string[]];
@@ -37,6 +38,8 @@ export class SmallAgents {
   readonly folder: string;
   addresses: string[] = [];
   brokers: string[] = [];
+  /** The lines that tell why the leader has changed. */
+  readonly leadership: string[] = [];
   readonly warnings: string[] = [];
   /** How many scheduled backups the agents have finished. */
   backups = 0;
@@ -137,6 +140,7 @@ export class SmallAgents {
     this.#children.push(child);
     createInterface(child.stdout as NodeJS.ReadableStream).on("line", (line) => {
       if (WARNINGS.test(line)) this.warnings.push(line);
+      if (LEADERSHIP.test(line)) this.leadership.push(line);
       if (line.includes('"backup-stored"')) this.backups++;
     });
     return Promise.race([once(child, "message"), once(child, "exit")]);

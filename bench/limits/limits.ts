@@ -81,6 +81,7 @@ async function runPhases(each: LimitCase, bed: Bed, visit: Visit): Promise<void>
   const { offset } = await bed.client.append([{ value: "stays" }]);
   await each.prepare?.(bed);
   const term = await bed.findTerm();
+  bed.agents.leadership.length = 0;
   await bed.takeCost();
   const tenth = Math.ceil(limit / 10);
   visit.reached = await each.reach(bed, 0, tenth);
@@ -91,7 +92,8 @@ async function runPhases(each: LimitCase, bed: Bed, visit: Visit): Promise<void>
     if ((await each.reach(bed, limit, limit + 1)) > limit) problems.push("more is accepted");
     costs["past it"] = await bed.takeCost();
   } else if (bed.options.memoryBytes >= neededBytes) problems.push("it is refused too early");
-  if ((await bed.findTerm()) !== term) problems.push("the leader has changed");
+  if ((await bed.findTerm()) !== term)
+    problems.push(["the leader has changed", ...bed.agents.leadership].join("\n    "));
   await bed.restart();
   costs.start = await bed.takeCost();
   await bed.client.append([{ value: "serves" }]);
