@@ -333,11 +333,7 @@ describe("a restore to a time", () => {
       commitIndex,
       true,
     ]);
-    const exactly = (allowMissing: boolean) =>
-      restore(newer, `${into}-alone`, { until, exact: true, allowMissing });
-    await expect(exactly(false)).rejects.toThrow("compaction may have removed");
-    expect(await exactly(true)).toMatchObject({ missing: [] });
-    const alone = await restore(newer, `${into}-inexact`, { until });
+    const alone = await restore(newer, `${into}-alone`, { until });
     expect(alone.missing).toMatchObject([
       { topic: "default", startOffset: 0 },
       { ...prices, startOffset: 0, endOffset: 2 },
@@ -375,5 +371,9 @@ describe("a restore to a time", () => {
     expect([compacted, contains(into, APPLE)]).toEqual([[], true]);
     const alone = await restore(newer, `${into}-alone`, { until });
     expect(alone.compacted).toEqual([{ ...prices, startOffset: 1, endOffset: 2 }]);
+    const exactly = (allowMissing: boolean) =>
+      restore(newer, `${into}-exact`, { until, exact: true, allowMissing });
+    await expect(exactly(false)).rejects.toThrow("compaction may have removed");
+    expect(await exactly(true)).toMatchObject({ missing: [] });
   });
 });

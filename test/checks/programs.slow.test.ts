@@ -170,7 +170,7 @@ test.each([
   // The program reads one retry to see whether work is left. The trim itself reads them all.
   vi.spyOn(Topic.prototype, "read").mockImplementation(async function* (this: Topic, options) {
     if (this.name === name && options?.limit === 1) {
-      const endOffset = await this.trim(await checkTail.call(this));
+      const endOffset = await this.trim(await checkTail.call(this), { force: true });
       const history = begin.mock.contexts[0] as History;
       if (who === "the operator") history.roomTrims.push({ name, partition: 0, endOffset });
     }
@@ -198,7 +198,7 @@ test("a trim of a dead letter excuses one replay of it, but not two", async () =
       for await (const { value } of this.topic(topic as string).read({ limit: 1 })) {
         if (isReplayed) break;
         isReplayed = true;
-        await this.topic(topic as string).trim(1);
+        await this.topic(topic as string).trim(1, { force: true });
         await this.topic("jobs-0").append(Array(copies).fill({ value }));
       }
       return { next: [0] } as never;

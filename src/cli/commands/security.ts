@@ -125,7 +125,7 @@ export function addAccess(root: Command): void {
     .action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
   add(
     "remove-user <NAME>",
-    "Remove a user, and the rules in the log that give it rights.",
+    "Remove a user and its rights. Denials stay.",
     "remove-user shop",
   ).action(async (name, flags) => (await loadAccess()).runRemoveUser(name, flags));
   addRuleCommands(access);
