@@ -13,8 +13,40 @@ import type { Format } from "./rest-requests.ts";
 /** The bytes encoded at a time. It is a multiple of three, so that base64 slices can be concatenated. */
 const SLICE_BYTES = 3 * 64 * 1024;
 
+/** PERF: shorter values are encoded at once, so that a usual record is one string. */
+const SHORT_BYTES = 8 * 1024;
+
 /** JSON text, or bytes that have yet to be encoded. */
 type Part = string | { readonly bytes: Buffer; readonly format: Format };
+
+/** Collects parts, and joins neighbouring text. */
+class Parts {
+  readonly #earlier: Part[] = [];
+  #text = "";
+
+  addText(text: string): void {
+    this.#text += text;
+  }
+
+  addBytes(bytes: Buffer, format: Format): void {
+    if (bytes.length <= SHORT_BYTES) this.#text += encodeSlice(bytes, format, 0, bytes.length);
+    else {
+      this.#earlier.push(this.#text, { bytes, format });
+      this.#text = "";
+    }
+  }
+
+  /** Whether there is enough for a piece of the response. */
+  get isFull(): boolean {
+    return this.#earlier.length > 0 || this.#text.length >= SLICE_BYTES;
+  }
+
+  take(): Part[] {
+    const parts = [...this.#earlier.splice(0), this.#text];
+    this.#text = "";
+    return parts;
+  }
+}
 
 type Content = Pick<ConsumedRecord, "value" | "isNull">;
 
@@ -31,8 +63,10 @@ export class RecordWriter implements ConsumeSink {
 
   /** Answers with one record. */
   async answer(record: ConsumedRecord): Promise<void> {
-    const parts: Part[] = ['{"record":'];
-    addRecord(parts, record, this.#format, "}\n");
+    const line = new Parts();
+    line.addText('{"record":');
+    addRecord(line, record, this.#format, "}\n");
+    const parts = line.take();
     const length = countBytes(parts);
     this.#response.setHeader("content-type", "application/json");
     if (length !== null) this.#response.setHeader("content-length", length);
@@ -47,11 +81,12 @@ export class RecordWriter implements ConsumeSink {
   }
 
   *#toLines(records: readonly ConsumedRecord[]): Generator<Part> {
+    const parts = new Parts();
     for (const record of records) {
-      const parts: Part[] = [];
       addRecord(parts, record, this.#format, "\n");
-      yield* parts;
+      if (parts.isFull) yield* parts.take();
     }
+    yield* parts.take();
   }
 
   end(): void {
@@ -86,35 +121,41 @@ function drained(response: ServerResponse): Promise<void> {
   });
 }
 
-function addRecord(parts: Part[], record: ConsumedRecord, wanted: Format, after: string): void {
+function addRecord(parts: Parts, record: ConsumedRecord, wanted: Format, after: string): void {
   const { offset, timestampMs, key, headers = [], isNull, createdMs } = record;
   const format = findFormat(record, wanted);
   const keyFormat = format === "json" ? "text" : format;
-  parts.push('{"value":');
+  parts.addText('{"value":');
   addValue(parts, record, format);
-  parts.push(`,"offset":${offset},"timestampMs":${timestampMs}`);
+  parts.addText(`,"offset":${offset},"timestampMs":${timestampMs}`);
   if (key !== undefined) {
-    parts.push(',"key":');
+    parts.addText(',"key":');
     addValue(parts, { value: key }, keyFormat);
   }
   for (const [nth, header] of headers.entries()) {
-    parts.push(
+    parts.addText(
       `${nth === 0 ? ',"headers":[' : ","}{"name":${JSON.stringify(header.name)},"value":`,
     );
     addValue(parts, header, keyFormat);
-    parts.push(`${formatField("isNull", header.isNull)}}${nth === headers.length - 1 ? "]" : ""}`);
+    parts.addText(
+      `${formatField("isNull", header.isNull)}}${nth === headers.length - 1 ? "]" : ""}`,
+    );
   }
   const own = format === wanted ? "" : `,"format":"${format}"`;
-  parts.push(
+  parts.addText(
     `${formatField("isNull", isNull)}${formatField("createdMs", createdMs)}${own}}${after}`,
   );
 }
 
-function addValue(parts: Part[], { value, isNull }: Content, format: Format): void {
+function addValue(parts: Parts, { value, isNull }: Content, format: Format): void {
   const bytes = asBuffer(value);
-  if (isNull === true && format !== "base64") parts.push("null");
-  else if (format === "json") parts.push({ bytes, format });
-  else parts.push('"', { bytes, format }, '"');
+  if (isNull === true && format !== "base64") parts.addText("null");
+  else {
+    const quote = format === "json" ? "" : '"';
+    parts.addText(quote);
+    parts.addBytes(bytes, format);
+    parts.addText(quote);
+  }
 }
 
 /** The wanted format, or the nearest one that shows all bytes of the record. */
@@ -167,9 +208,13 @@ function* encodeInSlices({ bytes, format }: Exclude<Part, string>): Generator<st
     end = at + sliceBytes;
     // A slice of text must not end within a character.
     while (format !== "base64" && ((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
-    const slice = bytes.toString(format === "base64" ? "base64" : "utf8", at, end);
-    if (format === "text") yield JSON.stringify(slice).slice(1, -1);
-    // Valid JSON has line breaks only between its tokens.
-    else yield format === "json" ? slice.replace(/[\r\n]/g, " ") : slice;
+    yield encodeSlice(bytes, format, at, end);
   }
+}
+
+function encodeSlice(bytes: Buffer, format: Format, start: number, end: number): string {
+  if (format === "base64") return bytes.toString("base64", start, end);
+  const text = bytes.toString("utf8", start, end);
+  // Valid JSON has line breaks only between its tokens.
+  return format === "json" ? text.replace(/[\r\n]/g, " ") : JSON.stringify(text).slice(1, -1);
 }
