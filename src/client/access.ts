@@ -137,13 +137,16 @@ function credentialOf(
 
 const READ = { leader: true, isRead: true, isRepeatable: true } as const;
 
-/** The users and rules of `subjects`, or of all for null. A page has those of a range of subjects. */
+/**
+ * Lists the users and rules of `subjects`, or all for null. It joins the pages, each of which
+ * covers a range of subjects.
+ */
 export async function listAccess(
   caller: { call<Result>(call: Call<Result>): Promise<Result> },
   subjects: readonly string[] | null,
   signal: AbortSignal | undefined,
 ): Promise<AccessList> {
-  // An empty list would ask for all, and no subject has the empty name.
+  // To ask for none, send the empty name, which no subject has. An empty list would mean all.
   const asked = subjects?.length === 0 ? [""] : (subjects ?? []);
   type Page = AccessList & { readonly next: string };
   const ask = (from: string) =>
@@ -153,7 +156,7 @@ export async function listAccess(
   let all: AccessList = { mode: "off", users: [], fileUsers: [], rules: [] };
   for await (const { response, isNew } of listPages(ask)) {
     const { mode, users, fileUsers, rules } = response;
-    // COMPAT 0.7: its nodes answer with all subjects.
+    // COMPAT 0.7: filter here too, because its nodes answer with all subjects.
     const isWanted = (name: string): boolean => isNew(name) && (subjects?.includes(name) ?? true);
     all = {
       mode,

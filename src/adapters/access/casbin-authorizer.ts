@@ -277,7 +277,10 @@ class Meaning {
   }
 }
 
-/** How the default model compares objects, and OLD DATA 0.2: how its model did. */
+/**
+ * Matches the default model's comparison of objects. OLD DATA 0.2: the second form is from that
+ * version's model.
+ */
 const DEFAULT_OBJECTS =
   /starMatch\(r_obj, *p_obj\)|\(p_obj *== *"\*" *\|\| *keyMatch\(r_obj, *p_obj\)\)/;
 

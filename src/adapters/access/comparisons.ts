@@ -13,7 +13,7 @@ export interface Comparisons {
   readonly isComplete: boolean;
 }
 
-/** OLD DATA 0.2: its `acl init` wrote this term, and such files stay in use. */
+/** OLD DATA 0.2: the matcher term that its `acl init` wrote. Such model files are still in use. */
 const STAR_OR_KEY_MATCH = '(p_obj=="*"||keyMatch(r_obj,p_obj))';
 
 /** A definition of the model without white space outside of quotes. */
@@ -48,7 +48,8 @@ export function comparisonsOf(model: Model): Comparisons {
     terms.length === 3 &&
     onlyAllows &&
     ofRules === matcher;
-  // keyMatch would grant more than a pattern says. A model with denials keeps it, or it would deny less.
+  // Replace keyMatch with starMatch, because keyMatch ignores the text after a star and so grants
+  // too much. A model with deny rules keeps keyMatch, or it would deny less.
   return {
     subject,
     object: isComplete && object === "prefix" ? "stars" : object,

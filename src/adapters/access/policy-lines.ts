@@ -16,7 +16,7 @@ export interface PolicyLine {
   readonly fault: string | null;
 }
 
-/** A quoted text, which is captured, or a comment. */
+/** Matches a quoted string, which it captures, or a comment. */
 const QUOTED_OR_COMMENT = /("[^"]*")|(?:^|[\s,;])#.*/g;
 const NO_COMMAS = "expected fields with commas between them, as in `p, ann, *, consume`";
 

@@ -52,7 +52,7 @@ import { topicsJson } from "./rest-topics.ts";
 
 export interface RestServerOptions extends BodyLimits {
   readonly host: string;
-  /** The name by which others reach this node. Without TLS, few other names are accepted. */
+  /** The host name by which clients reach this node. Without TLS, the `Host` header is checked against it. */
   readonly advertisedHost?: string | undefined;
   /** 0 for any free port. */
   readonly port: number;
@@ -266,7 +266,8 @@ export class RestServer {
   /** Makes every read linearizable: it sees all that was acknowledged before it, or fails. */
   async #catchUpToRead(caller: Caller): Promise<Fault | null> {
     const fault = await this.#service.node.freshen(caller, "linearizable");
-    // No leader has answered. Any member serves reads, so the client only has to try again.
+    // Report both as an unknown leader. Any member serves reads, so the client should retry, not be
+    // redirected.
     const isUnconfirmed = fault?.code === "not-leader" || fault?.code === "deadline-exceeded";
     return isUnconfirmed ? { code: "not-leader", leader: null, address: null } : fault;
   }

@@ -1,6 +1,7 @@
-// The revoked certificates are lines of ca.pem: `# revoked SERIAL NAME`. Other programs skip text
-// between PEM parts. Unlike a CRL, the list cannot expire, and no authority needs one. It needs no
-// signature either, because write access to this file already allows adding an authority.
+// Reads and writes the revocation list: lines of the form `# revoked SERIAL NAME` in ca.pem. Other
+// programs skip text between PEM blocks. Unlike a CRL, the list cannot expire, and a CA need not
+// have one. It needs no signature either, because write access to this file already allows adding a
+// CA.
 
 /** Returns the serial numbers, in upper case as Node.js has them. Throws if a line is damaged. */
 export function readRevoked(ca: Buffer | string): ReadonlySet<string> {
@@ -14,7 +15,7 @@ export function readRevoked(ca: Buffer | string): ReadonlySet<string> {
   );
 }
 
-/** The name is only for people. */
+/** Formats one line of the list. The name is only a label for the operator. */
 export function writeRevoked(serial: string, name = ""): string {
   return `# revoked ${serial} ${name.replace(/[^\w.@-]/g, "_")}\n`;
 }

@@ -22,7 +22,7 @@ import { explainVerdict, TlsTrust } from "./tls-trust.ts";
 export interface ServerTls {
   readonly cert: Buffer | string;
   readonly key: Buffer | string;
-  /** The authorities of client certificates, and the revoked certificates. */
+  /** The CAs of client certificates in PEM, with the revocation list (revocations.ts). */
   readonly ca: Buffer | string;
 }
 
@@ -89,8 +89,8 @@ export class TlsAcceptor {
   }
 
   /**
-   * Applies to new connections; open ones end only if their certificate is revoked. Throws like
-   * the constructor, and then changes nothing.
+   * Replaces the certificates for new connections, and closes open ones whose certificate is
+   * revoked. Throws like the constructor, and then changes nothing.
    */
   replace(tls: ServerTls): void {
     const options = contextOptions(tls);

@@ -20,11 +20,14 @@ const REMEDY =
   "a cluster needs one authority: create the new machine's certificate where the cluster's ca-key.pem is, " +
   "and copy it to that machine with that ca.pem; `cairn certs init` is only for a new cluster";
 
-/** Whom a port trusts: the certificates of the authorities in a PEM text, but for the revoked ones. */
+/**
+ * The trust store of a port: it accepts certificates that the CAs in a PEM text have signed, unless
+ * they are revoked.
+ */
 export class TlsTrust {
   #ca: Buffer | string;
   #revoked: ReadonlySet<string>;
-  /** One check for each open connection. */
+  /** One revocation check for each open connection. `replace` runs them. */
   readonly #checks = new Set<() => void>();
 
   constructor(ca: Buffer | string) {
@@ -32,7 +35,10 @@ export class TlsTrust {
     this.#revoked = readRevoked(ca);
   }
 
-  /** Ends the connections of revoked certificates. Throws, and changes nothing, if `ca` is damaged. */
+  /**
+   * Replaces the CAs, and closes connections whose certificate is now revoked. Throws, and changes
+   * nothing, if the revocation list is malformed.
+   */
   replace(ca: Buffer | string): void {
     this.#revoked = readRevoked(ca);
     this.#ca = ca;

@@ -17,7 +17,10 @@ type Kind = "server" | "peer";
 
 /** The users of certificates: the servers for clients and the links to peers. */
 export interface CertificateUser {
-  /** Applies to new connections, and ends revoked ones. Throws, and changes nothing, if they cannot be used. */
+  /**
+   * Uses these certificates for new connections, and closes those of revoked ones. Throws, and
+   * changes nothing, if they are unusable.
+   */
   replaceCertificates(pems: TlsPems): void;
 }
 
@@ -54,7 +57,7 @@ export class AgentSecurity {
     return this.#pems.peer;
   }
 
-  /** Whether a certificate in use has ended, or its authority. Then no new connection succeeds. */
+  /** Whether a certificate in use, or its CA, has expired. No new connection then succeeds. */
   get hasEnded(): boolean {
     return Date.now() >= this.#endMs;
   }

@@ -38,7 +38,7 @@ export function expiryOf(
   };
 }
 
-/** Returns when the first of a node's certificates ends, or the authority that has signed it. */
+/** Returns the earliest expiry among a node's certificates and the CAs that signed them. */
 export function findEndMs(
   own: readonly ({ readonly cert: Buffer; readonly ca: Buffer } | null)[],
 ): number {
@@ -46,7 +46,7 @@ export function findEndMs(
   const ends = own.flatMap((pems) => {
     const [certificate] = pems === null ? [] : readCertificates(pems.cert);
     if (pems === null || certificate === undefined) return [];
-    // The file may also have an authority that has ended, and has signed nothing that is in use.
+    // Count only the issuers, because the CA file may also have an expired CA that is no longer used.
     const signers = readCertificates(pems.ca).filter((each) => certificate.checkIssued(each));
     return [endMs(certificate), signers.length === 0 ? Infinity : Math.max(...signers.map(endMs))];
   });

@@ -53,7 +53,7 @@ export interface Need {
   readonly use?: Use | "anything";
   /** The log can deny the use, but not allow it. */
   readonly needsPolicy?: true;
-  /** The request reads every topic, so a denial of reading any one denies it. */
+  /** Set if the request reads every topic. A rule that denies reading any topic then denies the request. */
   readonly readsAll?: true;
   /** For a denial: a smaller right that may be enough. */
   readonly hint?: string;
@@ -436,8 +436,8 @@ export class Access {
   }
 
   /**
-   * The items as `show` lets the client see them, without those for which it returns null. If any
-   * right is unknown, the result is a fault, because the client would take an incomplete list for the whole.
+   * Filters and maps the items with `show`, which returns null to hide one. Returns a fault if any
+   * right cannot be decided, because the client would take a partial list for the whole.
    */
   async keepAllowed<Item, Shown>(
     caller: Caller,

@@ -25,7 +25,10 @@ import { mayDependOn, type RuleFlags, rulesOf } from "./rule-flags.ts";
 const SUSPENDED =
   "warning: since a restore, only the denials count; check `cairn access list`, then run `cairn access resume`";
 
-/** Makes the changes that `plan` derives from what the log has for `subjects`. Returns what it had before. */
+/**
+ * Lists the users and rules of `subjects`, and applies the changes that `plan` derives from them.
+ * Returns that earlier list.
+ */
 function change(
   flags: OutputFlags,
   subjects: readonly string[],
@@ -157,7 +160,7 @@ function checkRevoked(rules: readonly AccessRule[], flags: OutputFlags): Promise
     const kept = new Set<string>();
     for (const rule of rules) {
       const { resourceType: type, name, patternType, host } = rule;
-      // Only a rule that covers the whole prefix matches a name with this star.
+      // Ask about the literal name PREFIX*, which only a rule that covers the whole prefix matches.
       const object =
         type === "cluster" ? type : `${type}/${name}${patternType === "prefixed" ? "*" : ""}`;
       const question = { subject: subjectOfRule(rule), object, host: host === EVERY ? "" : host };

@@ -107,7 +107,7 @@ export async function openAuthority(directory: string): Promise<Authority> {
 
 /** The lifetime of a certificate, and whether it may replace an existing one. */
 export interface IssueOptions {
-  /** The default and the limit are the rest of the authority's life. */
+  /** The validity period. Its default and maximum are the CA's remaining lifetime. */
   readonly days?: number;
   readonly renew?: boolean;
 }
@@ -257,7 +257,8 @@ async function writePair(
   const pem = certificate.toString("pem");
   try {
     await keepOutOfGit(path.dirname(files.key), [KEY_FILES]);
-    // OLD DATA 0.7: it kept no copies. A damaged file has nothing to revoke, and may be replaced.
+    // OLD DATA 0.7: that version kept no copies, so copy the old certificate before replacing it.
+    // An unreadable one has nothing to revoke.
     if (isReadable(files.cert)) await keepCopy(files.cert, readFileSync(files.cert));
     await keepCopy(files.cert, pem);
     await replaceFiles(

@@ -6,7 +6,7 @@ import path from "node:path";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { readCertificates } from "../../client/connection/pem-certificates.ts";
 
-/** `file` is BASE.pem, and `pem` what it holds or will hold. */
+/** Saves the copy of a certificate. `file` is its BASE.pem, and `pem` that file's current or next content. */
 export async function keepCopy(file: string, pem: Buffer | string): Promise<void> {
   await makeDirectory(folderOf(file));
   for (const certificate of readCertificates(pem).slice(0, 1)) {

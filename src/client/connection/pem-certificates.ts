@@ -1,9 +1,9 @@
-// Reads the certificates of a PEM file. TLS gets exactly these certificates, written again by the
-// parser, so that no file is accepted of which TLS would ignore a part.
+// Parses the certificates of a PEM file. TLS gets only the parsed certificates, encoded again,
+// because it would silently ignore parts of a damaged file.
 
 import { X509Certificate } from "node:crypto";
 
-/** One part of a PEM text, with the notes that follow it. */
+/** One PEM block, with the text that follows it. */
 export interface PemPart {
   /** Such as "CERTIFICATE" or "EC PRIVATE KEY". */
   readonly label: string;
@@ -15,16 +15,16 @@ export interface PemPart {
 const PART = /-----BEGIN ([A-Z0-9 ]+)-----.*?(?=-----BEGIN |$)/gs;
 const HOW_TO_CONVERT =
   "save a text as UTF-8, or convert a binary file with `openssl x509`, `pkey` or `pkcs12`";
-/** What to say of a part that OpenSSL cannot read. */
+/** The message for a block that OpenSSL cannot parse. */
 export const DAMAGED =
   "is damaged or cut short, or its lines are indented, joined or end with CR: copy the file again";
 
-/** The parts whose label ends with `kind`. Throws an Error that says why there is none. */
+/** Finds the blocks whose label ends with `kind`. If there is none, throws an Error that says why. */
 export function findPemParts(
   content: string | Uint8Array,
   kind: "CERTIFICATE" | "PRIVATE KEY",
 ): [PemPart, ...PemPart[]] {
-  // Notes around the parts may be in any encoding.
+  // Decode as latin1, because the text between blocks may be in any encoding.
   const whole = Buffer.from(content).toString("latin1");
   const parts = [...whole.matchAll(PART)].map(({ 0: text, 1: label = "", index }) => {
     return { label, text, line: whole.slice(0, index).split("\n").length };
@@ -37,9 +37,7 @@ export function findPemParts(
   throw new Error(`not a PEM ${kind.toLowerCase()}${instead}`);
 }
 
-/**
- * All certificates, in order. Throws an Error that says why there is none, or which one is damaged.
- */
+/** Parses all certificates, in order. Throws an Error that says why there is none, or which one is damaged. */
 export function readCertificates(content: string | Uint8Array): readonly X509Certificate[] {
   return findPemParts(content, "CERTIFICATE").map(({ text, line }) => {
     try {
@@ -50,17 +48,17 @@ export function readCertificates(content: string | Uint8Array): readonly X509Cer
   });
 }
 
-/** Only the certificates of a PEM text, as TLS needs them. Throws as `readCertificates`. */
+/** Returns a PEM text with only its certificates, for TLS. Throws like `readCertificates`. */
 export function certificatePem(content: string | Uint8Array): string {
   return writeCertificates(readCertificates(content));
 }
 
-/** The certificates as TLS needs them. */
+/** Encodes the certificates as one PEM text. */
 export function writeCertificates(certificates: readonly X509Certificate[]): string {
   return certificates.map((certificate) => certificate.toString()).join("");
 }
 
-/** The common name of an authority, or "unnamed". */
+/** Returns the common name in a certificate's subject or issuer, or null if it has none. */
 export function commonNameIn(names: string): string | null {
   return /^CN=(.+)$/m.exec(names)?.[1] ?? null;
 }

@@ -69,7 +69,7 @@ export function assignRanges<C extends Consumer & { readonly instance: string | 
   return assigned;
 }
 
-/** The topics that exist, each with the members that want it. Those with the least choice come first. */
+/** Lists the existing topics with their subscribers. Topics with the fewest subscribers come first. */
 function subscribersOf(
   consumers: readonly Consumer[],
   partitionsOf: (topic: string) => readonly PartitionId[],

@@ -57,8 +57,9 @@ export type AccessViews = Readonly<Record<"committed" | "latest", AccessView>>;
 
 const NONE: readonly never[] = [];
 /**
- * The lists of each version of the table, by its summary, and their section. PERF: a single node takes
- * a checkpoint after each change of a topic, and a listing asks once for each page.
+ * Caches of each table version's lists, keyed by its summary, and of their encoded checkpoint
+ * section. PERF: a single node takes a checkpoint after each change of a topic, and a listing asks
+ * once for each page.
  */
 const listed = new WeakMap<object, AccessCheckpoint>();
 const encoded = new WeakMap<AccessCheckpoint, Uint8Array>();

@@ -30,7 +30,10 @@ export interface BrokerAddress {
 export interface Cluster {
   readonly id: string;
   readonly founding: Founding | null;
-  /** OLD DATA 0.1a: the id before the cluster got its identity. Clients may still have topic ids from then. */
+  /**
+   * OLD DATA 0.1a: the cluster id from before the cluster got its identity. Clients may still have
+   * topic ids from then.
+   */
   readonly formerId?: string;
   /** Members that have the client's listener, and are up or were a moment ago. See `brokersFor`. */
   readonly brokers: readonly BrokerAddress[];
@@ -163,7 +166,7 @@ export interface Catalogue {
   readonly cluster: Cluster;
   /** By name, whatever the client's rights. */
   readonly topics: ReadonlyMap<string, TopicInfo>;
-  /** Those that a restore has not filled yet. They are not among `topics`. */
+  /** Topics that a restore is still filling. They are not in `topics`. */
   readonly unfinished: ReadonlyMap<string, TopicInfo>;
 }
 

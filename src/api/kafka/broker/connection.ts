@@ -40,7 +40,7 @@ const BUSY_MAX = millis(20);
 
 export interface ConnectionLimits {
   readonly requestBytesMax: number;
-  /** In all lists of a request. Absent: ELEMENTS_MAX. */
+  /** The most array elements in one request, over all its arrays. Default: ELEMENTS_MAX. */
   readonly elementsMax?: number;
   /** Requests in progress on one connection. */
   readonly pipelinedMax: number;
@@ -105,7 +105,10 @@ type Outcome = readonly Uint8Array[] | Disconnect;
 
 interface Running {
   readonly isPipelined: boolean;
-  /** It has paused as it began. A later request would overtake it. */
+  /**
+   * Set if the handler has yielded while it began (slices.ts). Later requests wait, or they would
+   * overtake it.
+   */
   isSliced: boolean;
   caller: Caller | null;
   outcome: Outcome | null;

@@ -95,7 +95,8 @@ async function metadata(
     if (denialOfTopic(call, name, "describe") !== null)
       return { name, errorCode: ERROR.topicAuthorizationFailed };
     if (validateTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
-    // Clients wait for a topic without a leader, but many give up on an unknown one.
+    // Report a topic that is being created or restored as leaderless. Clients wait for that, but
+    // many give up on an unknown topic.
     const isComing = coming.has(name) || unfinished.has(name);
     const errorCode = isComing ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
     const topic = known.get(name);
@@ -200,7 +201,10 @@ async function describePartitions(
   return page.response;
 }
 
-/** Collects the response of DescribeTopicPartitions. It gets the topics in the order of their names. */
+/**
+ * Collects one page of a DescribeTopicPartitions response. Topics must be added in the order of
+ * their names.
+ */
 class PartitionPage {
   readonly #call: Call;
   readonly #cursor: PageRequest["cursor"];

@@ -135,7 +135,7 @@ export class RightRequests {
   }
 }
 
-/** The users and rules of these subjects, or of all if there are none. */
+/** Returns the users and rules of these subjects, or all if the list is empty. */
 function selectSubjects(view: AccessView, subjects: readonly string[]): AccessCheckpoint {
   if (subjects.length === 0) return view.all();
   const names = [...new Set(subjects)];

@@ -55,7 +55,7 @@ export function anyRuleFor(view: AccessView, who: Requester): AccessRule | null 
   );
 }
 
-/** A rule that denies reading some topic. */
+/** Finds a rule that denies this requester reading any one topic. */
 export function findReadDenial(view: AccessView, who: Requester): AccessRule | undefined {
   const denies = (rule: AccessRule): boolean =>
     rule.permission === "deny" &&

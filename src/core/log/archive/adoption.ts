@@ -152,7 +152,8 @@ function* scan(
     digest = digestAfter(digest, head);
     hasLive ||= isLive(head, startOf);
     if (head.isCompacted !== true || head.partition === undefined) return;
-    // OLD DATA 0.1b: it compacted this entry in the log, and may have removed a tombstone.
+    // OLD DATA 0.1b: that build compacted entries within segments, so assume that this one has lost
+    // a tombstone.
     const { id, offset, count } = head.partition;
     if (offset + count > (startOf(id) ?? Infinity))
       marks.set(id, { id, cleanTo: NO_INDEX, purgedTo: head.index });

@@ -147,12 +147,15 @@ export class Archive {
     if (this.#unsaved === unsaved) this.#unsaved = null;
   }
 
-  /** What cannot be read. */
+  /** The index ranges that cannot be read completely. */
   get gaps(): readonly ArchiveGap[] {
     return this.gapsOf((damage) => [gapOf(damage)]);
   }
 
-  /** The gaps that `lacking` gives for the damage, ascending, and then a lost start of the log. */
+  /**
+   * Maps each damage to gaps with `lacking`, and sorts them. If the log has lost its first
+   * segments, that gap comes last.
+   */
   gapsOf(lacking: (damage: ArchiveDamage) => readonly ArchiveGap[]): readonly ArchiveGap[] {
     const { lacksStart, start } = this.#parts.bounds;
     if (this.reader.damage.length === 0 && !lacksStart) return NO_GAPS;
@@ -162,8 +165,8 @@ export class Archive {
   }
 
   /**
-   * The summary of the frames that a peer sends to repair `range`. Null if the peer has trimmed some of
-   * them that this log must still keep.
+   * Returns the summary that applies to the frames which a peer sends to repair a range. Null if
+   * the peer has trimmed entries that this log must still keep.
    */
   summaryOfRepair(theirs: ArchiveSummary, { after, last }: IndexRange): ArchiveSummary | null {
     const { origin } = this.summary;
@@ -183,8 +186,9 @@ export class Archive {
   }
 
   /**
-   * OLD DATA 0.1b: makes that build refuse its former directory, because it would ignore the files. A
-   * member that gets a snapshot may never have written the entry that raised the feature level.
+   * OLD DATA 0.1b: stores the feature level in the hard state, so that 0.1b, which would ignore
+   * archive files, refuses the directory. A member that installs a snapshot may never have written
+   * the entry that raised the level.
    */
   *#markDirectory(): Flow<void> {
     const { hardState } = this.#parts;

@@ -57,7 +57,7 @@ import {
 } from "./table.ts";
 
 const EXTENT_TABLES_MAX = 64;
-/** The holes of one file that are repaired at a time. */
+/** The most holes that are tracked for one file. With more, the whole file is replaced. */
 const HOLES_MAX = 64;
 
 /** A read has failed. Unlike a failed write, it does not stop the log. */
@@ -99,9 +99,9 @@ export function* readOrNone(
 export interface ArchiveDamage {
   readonly file: ArchiveFile;
   readonly position: Position;
-  /** Null if the damage is not that of one pack or frame, so that the file must be replaced. */
+  /** Null if the damage is not confined to one pack or frame. The file must then be replaced. */
   readonly hole: Hole | null;
-  /** Nothing in the file can be found or trusted. Otherwise a copy can take its intact frames. */
+  /** True if nothing in the file can be located or trusted. Otherwise its intact frames can be copied. */
   readonly isLost: boolean;
 }
 
@@ -119,23 +119,23 @@ export interface ArchiveLoss {
 interface ReadRun extends RunContent {
   readonly id: number;
   readonly position: Position;
-  /** Whether the bodies of its frames are verified. */
+  /** Whether `sift` has verified each frame with its body, because the run as a whole failed its check. */
   readonly isSifted: boolean;
 }
 
 export interface ExaminedRun extends RunContent {
-  /** False also if it has no hole, but is wrong between its frames. */
+  /** False if the run has holes, or is corrupt between its frames. */
   readonly isIntact: boolean;
 }
 
-/** Where a pack or a plain frame is stored, and one of its entries. */
+/** The position of a pack or plain frame, and the index of one of its entries. */
 type Place = Pick<Row, "index" | "position">;
 
-/** What a read of a run asks for. */
+/** Selects the entries that `readRun` returns. */
 export interface Wanted {
   readonly after: LogIndex;
   isWanted(head: EntryHead): boolean;
-  /** Whether the read must end before a hole. */
+  /** Whether the reader needs the entries of this hole. If so, the read stops before it. */
   isNeeded(hole: Hole): boolean;
 }
 
@@ -143,7 +143,7 @@ export interface Wanted {
 export interface KeptEntries {
   readonly entries: readonly Entry[];
   readonly through: LogIndex;
-  /** Only if the read was to pass holes: those that it has passed. */
+  /** The holes that the read has skipped. Set only for a read with `passesHoles`. */
   readonly holes?: readonly Hole[];
 }
 
@@ -215,15 +215,15 @@ export class FileReader {
     return this.#errorAt(file, position);
   }
 
-  /** Records damage that writing to holes will not repair: the file is cut short, or wrong between its frames. */
+  /** Records damage that cannot be repaired in place: the file is truncated, or corrupt between its frames. */
   noteUnsound(file: ArchiveFile, position: number): void {
     if (this.#damageOf(file).some(({ hole }) => hole === null)) return;
     this.#add({ file, position: position as Position, hole: null, isLost: false });
   }
 
   /**
-   * Records holes. A file with too many is unsound, because one transfer of it is quicker. With `isForced`,
-   * those that are known already do not count.
+   * Records new holes. Beyond HOLES_MAX the file is marked unsound, because fetching it whole is
+   * faster. With `isForced`, known holes do not count towards that limit.
    */
   noteHoles(file: ArchiveFile, holes: readonly Hole[], isForced = false): void {
     const known = this.#damageOf(file);
@@ -386,8 +386,8 @@ export class FileReader {
   // ---- frames ----
 
   /**
-   * Finds the hole at a pack or frame that two reads have failed to verify. Returns the error for the
-   * reader.
+   * Records the damage at a pack or frame that has failed verification twice, and returns the error
+   * for the reader.
    */
   *damagedAt(file: ArchiveFile, { index, position }: Place): Flow<Unreadable> {
     const isKnown = ({ hole, isLost }: ArchiveDamage) => isLost || hole?.position === position;
@@ -395,7 +395,10 @@ export class FileReader {
     return this.#errorAt(file, position);
   }
 
-  /** The wanted entries of a run, as far as they are intact and fit. Throws if it gets nowhere. */
+  /**
+   * Reads the wanted entries of a run, up to `bytesMax` or the first needed hole. Throws if the
+   * read begins at that hole.
+   */
   *readRun(
     file: ArchiveFile,
     run: Run,
@@ -443,7 +446,7 @@ export class FileReader {
     return { ...read, isIntact: true };
   }
 
-  /** Examines the run with this entry, which the file has. */
+  /** Examines the run that contains `index`, which must be in this file. */
   *examineRunOf(file: ArchiveFile, index: LogIndex): Flow<ExaminedRun> {
     const run = yield* this.runAfter(file, (index - 1) as LogIndex);
     return yield* this.examine(file, run as Run, UNPACED);
@@ -523,13 +526,16 @@ export function gapOf({ file, hole, isLost }: ArchiveDamage): ArchiveGap {
   return { after: file.after, last: file.last.index, ...(!isLost && { isUnsound: true }) };
 }
 
-/** Empty for control entries and abort lists. */
+/** Returns the offsets of the records in a hole: none for control entries and abort lists. */
 function recordsIn({ id, offset, endOffset, head }: Hole): PartitionSpan[] {
   if (head !== undefined) return [spanOf(head) ?? []].flat();
   return id === ownerOf(id) ? [{ id, offset, count: endOffset - offset }] : [];
 }
 
-/** How far a read that begins after `after` gets before the hole. An entry that is intact is not in it. */
+/**
+ * Returns the last index that a read from `after` reaches before the hole. The hole's range may
+ * begin with intact entries of other partitions.
+ */
 function endBefore(hole: Hole, after: LogIndex, frames: readonly FoundFrame[]): LogIndex {
   let end = Math.max(after, hole.after);
   for (const { head } of frames) if (head.index === end + 1) end++;

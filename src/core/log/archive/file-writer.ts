@@ -17,7 +17,7 @@ import { listedAs, TableBuilder } from "./table.ts";
 /** A writer syncs after this many runs, because one long fsync would delay those of appends. */
 const RUNS_UNSYNCED_MAX = 4;
 
-/** A run grows beyond its usual size if it has more partitions than this, so that their packs stay large. */
+/** With more partitions than this, a run grows in proportion, so that each partition's packs stay large. */
 const RUN_PARTITIONS = 64;
 
 export interface WriterOptions {
@@ -27,7 +27,7 @@ export interface WriterOptions {
   /** Absent or null: the file gets no packs. */
   readonly packer?: Packer | null;
   readonly runsUnsyncedMax?: number | undefined;
-  /** How far a run with packs may grow. Absent: it does not. */
+  /** The size to which a run with packs may grow. If absent, runs keep their usual size. */
   readonly runBytesMax?: number;
 }
 

@@ -1,12 +1,12 @@
-// Describes what a damaged archive cannot read. Types only.
+// Types for the parts of a damaged archive that cannot be read.
 
 import type { Offset, PartitionId, Position } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { IndexRange } from "./summary.ts";
 
 /**
- * A pack or a plain frame that cannot be read. It had all frames of the file that are listed under `id`
- * and lie in its range. The range may have intact frames of other ids, too.
+ * A pack or plain frame that cannot be read. All frames that the file's table lists under `id` in
+ * this index range are lost. Frames of other ids in the range may be intact.
  */
 export interface Hole extends IndexRange {
   readonly id: PartitionId;
@@ -17,14 +17,14 @@ export interface Hole extends IndexRange {
   /** Its records lie between these offsets. */
   readonly offset: Offset;
   readonly endOffset: Offset;
-  /** The header of a plain frame of which only the body is corrupt. */
+  /** Set for a plain frame whose header is intact and whose body is corrupt. */
   readonly head?: EntryHead;
 }
 
-/** A range of which the archive cannot read all frames. */
+/** An index range in which some frames of the archive cannot be read. */
 export interface ArchiveGap extends IndexRange {
-  /** The gap is a hole, and lacks only the frames that are listed under this id. */
+  /** Set if the gap is a hole: only the frames that are listed under this id are missing. */
   readonly only?: PartitionId;
-  /** The range is that of an unsound file, most of which may be readable. */
+  /** Set if the range is a whole unsound file, most of which may still be readable. */
   readonly isUnsound?: true;
 }

@@ -1,5 +1,5 @@
-// Finds what is intact in a damaged run, and what is not. The table says where each pack and each
-// plain frame begins, so damage costs only the one that it has hit.
+// Separates a damaged run into intact frames and holes. The file's table gives the position of each
+// pack and plain frame, so corruption loses only the pack or frame that it is in.
 
 import { type FrozenBytes, freeze, viewOf } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
@@ -31,7 +31,7 @@ export interface DamagedRun {
   read(position: number, length: number): Flow<FrozenBytes>;
 }
 
-/** The work of finding a partition's slots in a run (pace.ts). */
+/** The cost of finding a partition's slots in a run, in the units of pace.ts. */
 const EXTENT_WORK = 2;
 
 /** Whether all records of the hole are trimmed or deleted. */
@@ -75,7 +75,10 @@ function workOf(found: FoundFrame[] | Hole): number {
   return found.length > 1 ? workOfUnpacking(found) : workOfFrame((found[0] as FoundFrame).head);
 }
 
-/** The packs and plain frames of one partition in the run, each as the hole that its damage would leave. */
+/**
+ * Lists the packs and plain frames of one partition in the run. Each has the form of a Hole, in
+ * case it is corrupt.
+ */
 function* placesIn({ run, after, key, slotsOf }: DamagedRun, extent: Extent): Flow<Hole[]> {
   const slots = slotsOf(extent);
   const { nth, found } = yield* search(slots, ({ index }) => index > after);
@@ -99,7 +102,10 @@ function* placesIn({ run, after, key, slotsOf }: DamagedRun, extent: Extent): Fl
   return places;
 }
 
-/** The frames in `bytes` if they are intact and belong to this place; otherwise its hole. */
+/**
+ * Decodes the frames in `bytes`. Returns a hole if they are corrupt, or are not those that the
+ * table lists here.
+ */
 function framesAt(place: Hole, bytes: FrozenBytes, key: PackKey | null): FoundFrame[] | Hole {
   const { position, length, frameBytes } = place;
   if (bytes.length < length) return place;
@@ -120,7 +126,10 @@ export function isWhole({ bytes, at, head, view }: FoundFrame): boolean {
   return isBodyWhole(bytes, at, head, view);
 }
 
-/** A write that the disk put in the wrong place leaves intact frames of other entries. */
+/**
+ * Whether a header is that of the expected entry. A misdirected write leaves frames of other
+ * entries with valid checksums.
+ */
 export function isEntryAt(head: EntryHead, index: LogIndex, length: number): boolean {
   return (
     head.index === index &&

@@ -403,7 +403,7 @@ export class Merger implements MergeView {
     const usual = old.every(mayHavePacks) ? archive.packer() : null;
     const packer =
       usual && archive.packer(yield* keepingCompressed(archive.reader, old, usual.compressionOf));
-    // The memory of a run is a few times its size, so only a large node makes long ones.
+    // Scale runs with the cache, because a run takes several times its size in memory.
     const runBytesMax = this.#parts.options.cacheBytesMax / 8;
     const writer = yield* archive.newWriter({ pace, packer, runBytesMax });
     let isUsed = false;

@@ -67,7 +67,7 @@ export function* readRows(
   return yield* read.entries();
 }
 
-/** The next entries in log order. The read begins before the archive's end. */
+/** Reads the next live entries in log order, from one run at most. `from` must be before the archive's end. */
 export function* readKept(
   archive: Archive,
   from: Extract<ReadFrom, { kind: "kept" }>,

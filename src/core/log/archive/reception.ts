@@ -57,7 +57,7 @@ export class Reception {
   /** Keeps the events in order. */
   readonly #queue = new Mutex();
   #transfer: Transfer | null = null;
-  /** Set while the frames that arrive are those of a hole. The other transfer keeps what it has. */
+  /** Set while the incoming frames are for a hole. A transfer of whole files keeps its progress meanwhile. */
   #ofHole: HoleTransfer | null = null;
 
   constructor(parts: ReceptionParts) {
@@ -312,7 +312,10 @@ export class Reception {
   }
 }
 
-/** The answer to frames that do not continue what is wanted; null if they do. */
+/**
+ * Checks that a piece continues the wanted range, in order. Returns null if so, else the answer to
+ * its sender.
+ */
 function refusalOf({ after, through, entries }: Piece, wanted: IndexRange): TransferAnswer {
   if (after !== wanted.after) return wanted;
   const isInOrder = entries.every(

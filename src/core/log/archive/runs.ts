@@ -119,7 +119,7 @@ export function* framesIn(
   return areFramesOf(run, frames) ? frames.sort((a, b) => a.head.index - b.head.index) : null;
 }
 
-/** Whether these are all frames of the run, with the headers that were written. */
+/** Whether these frames match the run's count and its digest of their headers. */
 export function areFramesOf(run: Run, frames: readonly FoundFrame[]): boolean {
   const digest = frames.reduce((sum, frame) => digestWith(sum, frame.bytes, frame.at), 0);
   return frames.length === run.frames && digest === run.digest;

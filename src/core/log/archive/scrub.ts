@@ -87,7 +87,7 @@ export class ArchiveScrub {
     for (const { file, hole } of reader.damage) if (hole === null) yield* reader.readContents(file);
   }
 
-  /** Records the damage if it has not. */
+  /** Checks that the file exists and is not truncated, and records the damage otherwise. */
   *#hasItsSize(file: ArchiveFile, names: ReadonlySet<string>): Flow<boolean> {
     const { reader } = this.#archive;
     const name = archiveFile(file.id);

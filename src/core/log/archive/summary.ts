@@ -29,7 +29,10 @@ export interface CompactionMark {
   readonly purgedTo: LogIndex;
   /** Without it, the wait begins again. Earlier builds ignore it. */
   readonly wait?: TombstoneWait | undefined;
-  /** Without it, the next compaction begins at the first record. Earlier builds ignore it. */
+  /**
+   * Where an unfinished compaction resumes. If absent, the next one begins at the first record.
+   * Earlier builds ignore it.
+   */
   readonly rest?: UnfinishedCompaction | null | undefined;
 }
 
@@ -39,12 +42,12 @@ export interface UnfinishedCompaction {
   readonly found: Found;
 }
 
-/** What a compaction has found, from the first record on. */
+/** The totals of a compaction's passes so far, from the partition's first record on. */
 export interface Found {
   readonly keys: number;
-  /** Tombstones, and markers of transactions. */
+  /** The number of tombstones and transaction markers. */
   readonly deletions: number;
-  /** Deletions in entries before this one were removed. */
+  /** Tombstones and markers before this index were removed. */
   readonly deletionsBefore: LogIndex;
   /** Everything that is replaced before this entry was removed; 0 if some could not be. */
   readonly through: LogIndex;
@@ -61,7 +64,10 @@ export interface TombstoneWait {
   readonly before: LogIndex;
 }
 
-/** Log time may have jumped forward. OLD DATA 0.1c: retention needs this, because its state has no gaps. */
+/**
+ * A possible forward jump of log time. OLD DATA 0.1c: retention needs these, because that build's
+ * state records no gaps.
+ */
 export interface Leap {
   readonly fromMs: number;
   readonly toMs: number;
@@ -123,7 +129,7 @@ export function withRemovals(summary: ArchiveSummary, { at, startOf }: Starts): 
   return { ...summary, asOf: Math.max(summary.asOf, at) as LogIndex, marks };
 }
 
-/** Raises the marks of some partitions. A `rest` of null removes the saved one. */
+/** Advances the compaction marks of some partitions. A `rest` of null clears the saved one. */
 export function withMarks(
   summary: ArchiveSummary,
   marks: readonly CompactionMark[],

@@ -212,9 +212,9 @@ export class PeerTable {
   }
 
   /**
-   * Refuses a change if the new voters have no majority without a server that cannot take entries.
-   * Neither the change nor a later entry could be committed until its snapshot has arrived, or ever:
-   * it needs commits to recover its entries or to free its disk.
+   * Returns why a membership change must be refused, or null. It is refused if the new quorum needs
+   * a server that cannot append entries. Nothing could then commit until that server has its
+   * snapshot, or ever, if it needs commits to recover lost entries or to free disk space.
    */
   neededButUnfit(now: Instant, voters: readonly Member[]): string | null {
     const unfit = voters.find(({ id }) => this.#whyUnfit(id) !== null);

@@ -162,13 +162,16 @@ async function remove(
   return { filterResults };
 }
 
-/** The rules of each filter, or null for an invalid one. Null if they match too many. */
+/**
+ * Finds the rules that match each filter, with null for an invalid filter. Returns null if there
+ * are too many in all.
+ */
 function* findMatches(
   filters: readonly Filter[],
   call: Call,
 ): Steps<(AccessRule[] | null)[] | null> {
   const found: (AccessRule[] | null)[] = [];
-  // Overlapping filters must not multiply the response without limit.
+  // Bound the total, because overlapping filters could multiply the size of the response.
   let room = 4 * (call.service.rights.lease.views?.committed.summary().rules ?? 0) + filters.length;
   for (const filter of filters) {
     const matches = matcherOf(filter);
@@ -183,7 +186,7 @@ function* findMatches(
   return found;
 }
 
-/** The rules that a filter may match. One that names a user needs only that user's. */
+/** Returns the rules that a filter may match: those of its principal, or all if it names none. */
 function findCandidates(
   { principalFilter: principal }: Filter,
   { service }: Call,

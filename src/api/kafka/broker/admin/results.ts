@@ -22,7 +22,7 @@ import {
 
 /** The changes of one request that are in progress together. They share an fsync. */
 const CHANGES_AT_ONCE = 100;
-/** The node applies them in one step, so they also end at this many partitions. */
+/** Also limits the changes in progress by their partitions, because the node applies them without yielding. */
 const PARTITIONS_AT_ONCE = 10_000;
 
 export const REPEATED: Result = refused(ERROR.invalidRequest, "the request names it twice");
@@ -31,7 +31,10 @@ const RESERVED = refused(
   "Kafka uses this name for state that Cairn keeps in no topic",
 );
 
-/** The handler also gets the current topics that the request names, by name or id. */
+/**
+ * Like `serve`, but first looks up the topics that the request names, by name or id, and passes
+ * them to the handler.
+ */
 export function serveWithTopics<Of extends Api>(
   api: Of,
   right: NoInfer<RightOf<Of>>,

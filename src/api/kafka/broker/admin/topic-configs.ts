@@ -220,7 +220,7 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
 /** Kafka 4 has removed these. MirrorMaker copies them from older clusters, so they are ignored. */
 const RETIRED = ["message.format.version", "message.downconversion.enable"];
 
-/** Room for two names, a time and their flags. */
+/** The longest value of RESTORE_MARK: two topic names, a time and their flags. */
 const RESTORE_MARK_MAX = 2 * TOPIC_NAME_MAX + 100;
 
 /** Null returns a setting to its default. */

@@ -75,8 +75,9 @@ export async function refusalHere({ service, caller }: Call): Promise<number> {
 }
 
 /**
- * One group, or a page of all; else an error code. It checks no rights, and asks no majority. The
- * groups have only their offsets in the topics `offsetsIn`, or all for null.
+ * Reads one group or a page of all groups, or returns an error code. It checks no rights, and does
+ * not confirm leadership with a quorum. Offsets are included for the topics in `offsetsIn`, or for
+ * all if that is null.
  */
 export async function readGroups(
   { service, caller }: Call,

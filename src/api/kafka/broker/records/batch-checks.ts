@@ -71,9 +71,12 @@ export function checkBatches(job: CheckJob, packing: Packing): Verdict[] {
 }
 
 interface Waiting {
-  /** Null while a thread has the batches, and while the handler works in slices. */
+  /**
+   * Null while a worker thread checks the batches, and again while the handler runs in slices.
+   * Later requests wait meanwhile.
+   */
   checked: CheckedBatches | null;
-  /** Settles when the handler has its reply. */
+  /** Starts the handler. Settles when that has its reply. */
   readonly begin: (checked: CheckedBatches) => Promise<unknown>;
 }
 

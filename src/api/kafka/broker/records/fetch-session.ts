@@ -86,7 +86,7 @@ export class FetchSession {
         const partition = known?.get(each.partitionIndex ?? 0);
         if (partition === undefined || this.#isNews(partition, each)) partitions.push(each);
         yield 1;
-        // The connection may close during a pause.
+        // Check again, because the connection may have closed during the yield.
         if (this.#id === 0) return response;
       }
       if (partitions.length > 0) responses.push({ ...answered, partitions });
@@ -134,7 +134,8 @@ export class FetchSession {
   }
 
   #set(topic: Topic, asked: AskedPartition): boolean {
-    // The connection may have closed during a pause, and nothing would return the room.
+    // Add nothing if the connection closed during a yield: the partition would count against the
+    // node's limit for ever.
     if (this.#id === 0) return false;
     const known = topic.partitions.get(asked.partition);
     if (known !== undefined) {

@@ -1,6 +1,7 @@
-// Fetch. The node reads all partitions in one request, and large batches of Kafka's producers go out as
-// views of their entries. The handler sees and answers all partitions, also in a session (fetch-session.ts).
-// Under read_committed, aborted batches are left out, so that no bug of a client can show one.
+// Serves Fetch. The node reads all partitions in one request, and large batches of Kafka's
+// producers are sent as views of their entries, without a copy. The handler sees and answers all
+// partitions, even in a fetch session (fetch-session.ts). Under read_committed, aborted batches are
+// left out, so that no bug of a client can show one.
 
 import type { Fault } from "../../../../core/base/faults.ts";
 import type { Offset, PartitionId } from "../../../../core/base/ids.ts";
@@ -70,7 +71,7 @@ interface Reading {
   readonly isolation: "stable" | "uncommitted";
 }
 
-/** A batch that is in Kafka's format already, and is not the body of an entry. */
+/** A batch that is already encoded in Kafka's format, but is not the body of a log entry. */
 interface EncodedBatch {
   readonly body: Uint8Array;
   readonly partition: { readonly offset: number; readonly count: number };
@@ -84,9 +85,12 @@ const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 const SHORT_BATCH_BYTES = 2048;
 /** So many batches are worth reading ahead, however few bytes they have. */
 const MANY_BATCHES = 256;
-/** The node gets at most this many partitions of a request, because it takes them in one step. */
+/** The most partitions in one read or wait of the node, which handles them without yielding. */
 const PARTS_MAX = 10_000;
-/** A request for more waits this long at most, so the next one soon finds the records of the others. */
+/**
+ * The longest wait of a Fetch with more than PARTS_MAX partitions. It cannot watch them all, so the
+ * next Fetch must come soon.
+ */
 const PARTIAL_WAIT_MS_MAX = 500;
 
 async function fetchRecords(
@@ -425,8 +429,9 @@ class LongPoll {
   }
 
   /**
-   * Moves the consumer past aborted batches that end a read, with a marker at their last offset.
-   * Reading on could outlast the client's timeout, and kafkajs does not move past an empty batch.
+   * Adds an abort marker at the last offset of the aborted batches that end a read, so that the
+   * consumer moves past them. Reading on could outlast the client's timeout, and kafkajs does not
+   * move past an empty batch.
    */
   #addAbortMarker(reading: Reading, entry: Entry): boolean {
     const { offset, count } = spanOf(entry) ?? entry;
@@ -466,7 +471,7 @@ function hasFinalError({ found }: Reading): boolean {
   return found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition;
 }
 
-/** Chooses the partitions for a wait that cannot have all. */
+/** Chooses at most PARTS_MAX partitions to wait on, first those with unread records. */
 function unreadFirst(readings: readonly Reading[]): Reading[] {
   const others = readings.filter((each) => !hasUnread(each));
   return readings.filter(hasUnread).concat(others).slice(0, PARTS_MAX);
@@ -509,7 +514,10 @@ function isOffloaded({ found, next }: Reading): boolean {
   return typeof found !== "number" && found.offloaded !== undefined && next < found.localStart;
 }
 
-/** OLD DATA 0.7: its compaction moved the start of a partition, which Kafka's consumers do not expect. */
+/**
+ * Whether an offset can be fetched. OLD DATA 0.7: its compaction advanced a partition's start
+ * offset, which Kafka's consumers do not expect, so a compacted partition accepts earlier offsets.
+ */
 function isInRange(
   offset: number,
   { startOffset, endOffset, isCompacted }: FoundPartition,

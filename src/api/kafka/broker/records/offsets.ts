@@ -99,7 +99,7 @@ async function listOffsets(
   return { topics };
 }
 
-/** The partitions that the request names twice, as "index/topic". */
+/** Finds the partitions that the request names more than once, as "index/topic". */
 function* findRepeated({ topics }: RequestOf<typeof ListOffsets>): Steps<Set<string>> {
   const [seen, repeated] = [new Set<string>(), new Set<string>()];
   for (const { name, partitions } of topics) {

@@ -17,7 +17,7 @@ export function partitionFinder(
   role: "leader" | "any" = "leader",
 ): PartitionFinder {
   return (place, leaderEpoch) => {
-    // For each partition, because a long request pauses between them.
+    // Check the role and term for each partition, because a long request yields between them.
     const status = service.node.raft();
     if (status === null || (role === "leader" && status.role !== role))
       return ERROR.notLeaderOrFollower;
