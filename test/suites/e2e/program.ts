@@ -68,8 +68,8 @@ export class Running {
       stdio: [hasInput ? "pipe" : "ignore", "pipe", "pipe"],
     });
     children.add(this.child);
-    this.child.stdout?.on("data", (data: Buffer) => this.#received(data.toString(), ""));
-    this.child.stderr?.on("data", (data: Buffer) => this.#received("", data.toString()));
+    this.child.stdout?.setEncoding("utf8").on("data", (text: string) => this.#received(text, ""));
+    this.child.stderr?.setEncoding("utf8").on("data", (text: string) => this.#received("", text));
     this.child.stdin?.on("error", () => undefined);
     if (openInput === undefined) this.child.stdin?.end(input);
     else this.child.stdin?.write(openInput);
