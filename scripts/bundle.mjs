@@ -29,6 +29,8 @@ const INPUTS = [
 /** These are optional or rarely loaded. */
 const OUTSIDE_COMMAND = /^(@aws-sdk\/|@smithy\/|@peculiar\/|@grpc\/proto-loader|reflect-metadata)/;
 const OUTSIDE_LIBRARY = /^[@a-z][^:]|\.\.\/test\/suites\/mutants\//;
+/** The CommonJS copy contains commander, which comes only as an ES module. */
+const OUTSIDE_COMMONJS = (id) => id !== "commander" && OUTSIDE_LIBRARY.test(id);
 /** What every command loads is one file. */
 const SHELL = {
   name: "shell",
@@ -70,7 +72,7 @@ export async function writeBundles() {
 export async function writeCommonJs() {
   if (isCurrent(COMMONJS_STAMP)) return;
   rmSync(COMMONJS_STAMP, { force: true });
-  await bundle("commonjs", exportedModules(), OUTSIDE_LIBRARY, {
+  await bundle("commonjs", exportedModules(), OUTSIDE_COMMONJS, {
     format: "cjs",
     strict: true,
     exports: "named",

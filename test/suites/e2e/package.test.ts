@@ -67,11 +67,11 @@ const doors = Object.keys(manifest.exports)
   .map((door) => door.replace(/^\./, "cairnlog"));
 
 /** Runs a program as somebody's project has it; what it prints. */
-async function run(name: string, source: string): Promise<string> {
+async function run(name: string, source: string, ...flags: string[]): Promise<string> {
   const file = join(home, name);
   writeFileSync(file, withSeed(source));
   // Not the one that waits in place: the server that it talks to lives in this process.
-  const { stdout } = await promisify(execFile)(process.execPath, [file], {
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, file], {
     cwd: home,
     timeout: 120_000,
     env: { ...process.env, ADDRESS: server.address },
@@ -148,6 +148,11 @@ describe("the packed package", () => {
     const files = readdirSync(join(packed, "dist"), { recursive: true, encoding: "utf8" });
     const modules = files.filter((name) => /\.c?js$/.test(name) && !/^bundle|\/view\//.test(name));
     expect(modules).toEqual(["sim/start.js"]);
+  });
+
+  test("loads every export where an ES module cannot be required, as under Jest", async () => {
+    const source = `${doors.map((door) => `require("${door}");`).join("")} console.log("loaded")`;
+    expect(await run("all.cjs", source, "--no-experimental-require-module")).toBe("loaded");
   });
 
   test.each(doors)("exports %s to import, to require, and to the type checker", async (door) => {
