@@ -48,7 +48,8 @@ export async function crash(running: Running): Promise<void> {
 
 /** Repeats an assertion until it holds. */
 export function eventually<Value>(read: () => Value) {
-  return expect.poll(read, { timeout: 300_000, interval: 1000 });
+  // Vitest passes an argument, which `read` could mistake for an optional one.
+  return expect.poll(() => read(), { timeout: 300_000, interval: 1000 });
 }
 
 function kcat(
