@@ -84,6 +84,24 @@ test("a transfer explains an unknown outcome only for a change that may be passe
   expect(foundAfter([], transfer, full)).toEqual(["symptom-caused"]);
 });
 
+test("a snapshot that arrives meanwhile explains a late read, but not any delay", () => {
+  const receive: Symptom = (checker) =>
+    checker.operationSubmitted(N0, { kind: "write-at", file: "70.incoming" } as never);
+  const receiving =
+    (kind: string, afterMs: number): Symptom =>
+    (checker) => {
+      checker.offered(N0, { kind, requestId: 1 } as never);
+      receive(checker);
+      now += 1000 * afterMs;
+      checker.answered(N0, { kind: "done", requestId: 1 } as never);
+    };
+  expect(foundAfter([], receiving("check-tail", 3300))).toEqual([]);
+  expect(foundAfter([], receiving("check-tail", 16_000))).toEqual(["symptom-caused"]);
+  expect(foundAfter([], receiving("append", 1100))).toEqual(["symptom-caused"]);
+  const later = [receiving("check-tail", 10), served("check-tail", 1100)];
+  expect(foundAfter([], ...later)).toEqual(["symptom-caused"]);
+});
+
 test("a change of members explains a late read, but no late append and no warning", () => {
   const change = served("change-membership", 5000);
   expect(foundAfter([], change, served("check-tail", 1100), served("append", 900))).toEqual([]);

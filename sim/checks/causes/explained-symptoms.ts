@@ -1,6 +1,7 @@
 // Checks that each warning, refusal, delay and election has a cause that the simulator has injected. A node that
 // wrongly believes itself damaged, or gives up its leadership, still keeps every other promise.
 
+import type { DiskOperation } from "../../../src/core/base/disk.ts";
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import type { Fault } from "../../../src/core/base/faults.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
@@ -34,6 +35,8 @@ export class ExplainedSymptoms extends Checker {
   #freeElections = 1;
   /** By node and number. Only kept while a delay could still be without a cause. */
   readonly #open = new Map<string, { readonly request: ClientRequest; readonly at: Instant }>();
+  /** When each node last wrote a part of a snapshot. */
+  readonly #receivedAt = new Map<string, number>();
   #transferEndedAt = Number.NEGATIVE_INFINITY;
   #hasTransferBegun = false;
 
@@ -53,6 +56,11 @@ export class ExplainedSymptoms extends Checker {
   /** A short link drops frames under load. Hellos, and changes that are passed to the leader, are not sent again. */
   frameRefused(_from: Computer, frame: FrozenBytes): void {
     if (isForwardType(frame[1]) || frame[1] === HELLO) this.#inject(["network"]);
+  }
+
+  operationSubmitted({ name }: Computer, operation: DiskOperation): void {
+    if (operation.kind === "write-at" && operation.file.endsWith(".incoming"))
+      this.#receivedAt.set(name, this.stage.now);
   }
 
   offered({ name }: Computer, request: ClientRequest): void {
@@ -86,7 +94,8 @@ export class ExplainedSymptoms extends Checker {
     if (request === undefined) return;
     if (request.kind === "transfer-leadership") this.#transferEndedAt = this.stage.now;
     const ms = Math.round((this.stage.now - at) / 1000);
-    this.#check(node, `answers "${request.kind}" after ${ms} ms`, explanationOfDelay(request, ms));
+    const causes = explanationOfDelay(request, ms, (this.#receivedAt.get(node.name) ?? -1) >= at);
+    this.#check(node, `answers "${request.kind}" after ${ms} ms`, causes);
   }
 
   /** A follower that has passed a change on does not wait for a leader that was replaced. */
