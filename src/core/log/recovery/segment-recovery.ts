@@ -113,6 +113,8 @@ interface ReadSegments extends Omit<RecoveredSegments, "segments" | "tornBytes">
   readonly scan: StoreScan;
   /** Segments after the log's end. */
   readonly dropped: readonly LogIndex[];
+  /** The corrupt entries with those that are trimmed. */
+  readonly allCorrupt: readonly CorruptEntry[];
 }
 
 /** Reads and checks everything, and refuses what `recoverSegments` refuses. Changes nothing. */
@@ -155,7 +157,7 @@ export function* readSegments(facts: RecoveryFacts): Flow<ReadSegments> {
   const missing = yield* findMissing(facts, chain[0]?.segment ?? last.segment, tail);
   // Refilled segments will have seals of their own.
   const catalogue = known.has(baseIndex) || missing !== null ? NO_CATALOGUE : trusted;
-  const rest = { chain, last, scan, dropped, catalogue, missing };
+  const rest = { chain, last, scan, dropped, catalogue, missing, allCorrupt: found };
   return { start, end: last.point, termRuns, tail, corruptEntries, ...rest };
 }
 
@@ -181,7 +183,8 @@ export function* recoverSegments(facts: RecoveryFacts): Flow<RecoveredSegments> 
   if (facts.state.truncateFrom !== null && dropped.length === 0) {
     yield* perform({ kind: "sync-dir" });
   }
-  const tornBytes = yield* repairTail(facts, last.segment, scan, corruptEntries);
+  // A trimmed entry needs no repair, but its wrong body must not be taken for a misread.
+  const tornBytes = yield* repairTail(facts, last.segment, scan, read.allCorrupt);
   for (const recovered of chain.slice(0, -1)) {
     if (recovered.scan === null) continue;
     yield* checkIndex(facts, recovered.segment);

@@ -248,6 +248,23 @@ describe("a log with corrupt bodies", () => {
   });
 });
 
+test("a log opens after a kill although a trimmed entry of its last group is corrupt", () => {
+  const driver = openedLog(STRICT);
+  const first = entriesAfter(LOG_START, 1, 4);
+  const last = entriesAfter(pointAfter(first[3] as Entry), 1, 4);
+  driver.write({ entries: first });
+  driver.step({ kind: "roll" });
+  driver.run();
+  driver.write({ entries: last });
+  const start = pointAfter(last[1] as Entry);
+  driver.checkpoint(start).run();
+  driver.trim(start.endOffset).run();
+  expect(driver.log.start.index).toBe(6);
+
+  const again = reopened(rotten(driver.disk.killImage(), 6), RECOVERING);
+  expect([again.log.status().end.index, corruptIn(again)]).toEqual([8, []]);
+});
+
 describe("corruption in a sealed segment of an open log", () => {
   const ONLINE: LogOptions = { ...RECOVERING, mayRepairOnline: () => true };
 
