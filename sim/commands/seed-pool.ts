@@ -96,16 +96,21 @@ function isAborted({ signal }: PoolOptions): boolean {
   return signal?.aborted === true;
 }
 
+/** PERF: a worker grows with its seeds. After 800 it had 1.6 GB, and half its speed. */
+const WORKER_SEEDS_MAX = 200;
+
 /** One worker, and its replacements. */
 class Worker {
   readonly #options: PoolOptions;
   #child: ChildProcess | null = null;
+  #seedCount = 0;
 
   constructor(options: PoolOptions) {
     this.#options = options;
   }
 
   run(planned: SeedOfProfile): Promise<SeedOutcome> {
+    if (++this.#seedCount % WORKER_SEEDS_MAX === 0) this.kill();
     const child = this.#child ?? this.#start();
     this.#child = child;
     const began = performance.now();
