@@ -164,6 +164,10 @@ export class DiskBudget implements Duty {
     return DISK_FULL;
   }
 
+  release(bytes: number): void {
+    if (this.#figures !== null) this.#admittedBytes -= bytes;
+  }
+
   // ---- this node's disk ----
 
   get #spareBytes(): number {

@@ -105,6 +105,11 @@ export class DiskGuard implements Duty {
     return refusal !== null && handover.isPending ? RETRY_SOON : refusal;
   }
 
+  /** Takes back an admitted batch that Raft has refused, so that its retries do not use up the room. */
+  releaseRecords(bytes: number): void {
+    this.#budget.release(bytes);
+  }
+
   /**
    * A trim makes room, so it is accepted on a full disk when it can be written: with the log's
    * reserve, or because other members have room. A second trim is refused when it could only wait

@@ -18,8 +18,9 @@ const DISK_BYTES = 256 * 1024;
 /** `small` gets a fifth of every file. */
 const MIX = ["large", "large", "small", "large", "large"];
 
-function start() {
+function start(more = {}) {
   const options = {
+    ...more,
     segmentBytesMax: 32_768,
     indexEntriesMax: 256,
     preallocateBytes: 1024,
@@ -224,6 +225,17 @@ test("a batch is refused if its copy would not fit afterwards, and smaller ones 
   expect(node.put("default", 60_000)).toBe("disk-full");
   expect(node.put("default", 30_000)).toBe("ok");
   expect(node.host.status().disk.freeBytes).toBeGreaterThan(30_000 + 8192);
+});
+
+test("batches that are refused under load do not count against the disk", () => {
+  const node = start({ requestsWaitingMax: 100 });
+  const draft = draftOf([{ value: new Uint8Array(6000) }], WALL_AT_START_MS as WallMs);
+  // Together they are larger than the disk.
+  for (let requestId = 1000; requestId < 1060; requestId++)
+    node.host.offer({ kind: "append", requestId, draft, expectedEndOffset: null } as never);
+  node.wait(1000);
+  const codes = node.answers.map((answer) => (answer.kind === "fault" ? answer.fault.code : "ok"));
+  expect(new Set(codes)).toEqual(new Set(["ok", "overloaded"]));
 });
 
 test("added space lets records pass again", () => {

@@ -35,7 +35,10 @@ export interface AppendParts {
   readonly gate: Gate;
   readonly clocks: Pick<Clocks, "stamp" | "mustWait" | "leadershipChangedAt">;
   readonly output: AnswerOutput;
-  readonly diskGuard: Pick<DiskGuard, "refusal" | "trimRefusal" | "admitRecords">;
+  readonly diskGuard: Pick<
+    DiskGuard,
+    "refusal" | "trimRefusal" | "admitRecords" | "releaseRecords"
+  >;
   readonly handover: PendingHandover;
   readonly expiry: Pick<Expiry, "makeRoom">;
   readonly memory: Pick<TableMemory, "reserve">;

@@ -64,21 +64,22 @@ export class AppendAnswers {
       );
   }
 
-  /** Proposes a draft that the state has admitted to that partition. */
+  /** Proposes a draft that the state has admitted to that partition. Returns false if Raft refuses it. */
   propose(
     now: Instant,
     leadership: Leadership,
     requestId: RequestId,
     draft: Draft,
     { ordinal, endOffset }: FoundPartition,
-  ): void {
+  ): boolean {
     const offset = draft.control === undefined ? endOffset : null;
     this.#proposed.set(requestId, undefined);
-    leadership.proposeForClient(now, draft, (verdict) => {
+    const isProposed = leadership.proposeForClient(now, draft, (verdict) => {
       this.#decided(requestId, verdict, ordinal, offset);
     });
     if (draft.control?.kind === "transaction")
       this.#noteProducer(requestId, draft.control.change.id);
+    return isProposed;
   }
 
   /** The answer has the epoch that this entry has left. A later one may be another producer's. */

@@ -59,7 +59,8 @@ export class RecordAdmission {
       offloading.refusalFor(found.topicId) ??
       diskGuard.admitRecords(now, draft.bytes.length, handover);
     if (noRoom !== null) this.#answers.refuse(requestId, noRoom);
-    else this.#answers.propose(now, leadership, requestId, draft, found);
+    else if (!this.#answers.propose(now, leadership, requestId, draft, found))
+      diskGuard.releaseRecords(draft.bytes.length);
   }
 
   /**
