@@ -100,6 +100,8 @@ export type ClientRequest =
       readonly transaction?: TransactionCondition | undefined;
       /** One of Kafka's producers that the log does not know may begin at any sequence. */
       readonly mayResume?: boolean;
+      /** The sequence 0 follows a batch that may be missing, so it is no new producer's first. */
+      readonly hasWrapped?: boolean;
       /** With an idempotency key: how many keys the table must have room for. Absent: 1. */
       readonly keysNeeded?: number;
       /**

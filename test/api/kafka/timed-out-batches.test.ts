@@ -42,3 +42,25 @@ test("later batches time out too until the producer retries, and each then gets 
   // The first batch may have been retried through another connection.
   expect([await send(1), await send(2), await send(3)]).toEqual([1, 2, 3]);
 });
+
+test("an unknown producer's sequence 0 does not overtake a refused batch from before the wrap", async () => {
+  const { service, run } = loneService();
+  const ask = directClient(service, run);
+  await ask(CreateTopics, { topics: [{ name: "t", numPartitions: 1, replicationFactor: -1 }] });
+  const { producerId } = await ask(InitProducerId, { transactionalId: null });
+  const unstored = new UnstoredBatches();
+  const send = async (sequence: number) => {
+    const record = { offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers: [] };
+    const records = batchOf(encodeKafkaBody([record], 1, { producerId, epoch: 0, sequence }));
+    const topicData = [{ name: "t", partitionData: [{ index: 0, records }] }];
+    const { responses } = await ask(Produce, { acks: -1, topicData }, { unstored });
+    return responses[0]?.partitionResponses[0]?.baseOffset;
+  };
+  vi.spyOn(service.node, "append").mockImplementationOnce((_caller, _draft, _conditions, respond) =>
+    respond({ kind: "fault", fault: { code: "not-leader", leader: null } } as never),
+  );
+  const last = 2 ** 31 - 1;
+  expect([await send(last), await send(0), await send(last), await send(0)]).toEqual([
+    -1, -1, 0, 1,
+  ]);
+});

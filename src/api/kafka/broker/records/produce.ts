@@ -178,7 +178,8 @@ class BatchAppends {
     const transaction = this.#transaction;
     // In version 2 each transaction begins at sequence 0, and its producer stays until it ends.
     const mayResume = sent?.isFirst === true && transaction?.isImplicit !== true;
-    const conditions = { topic, recordBytes, isKeyed, transaction, mayResume };
+    const wrap = sent?.isFirst === false && draft.sequence === 0 && { hasWrapped: true };
+    const conditions = { topic, recordBytes, isKeyed, transaction, mayResume, ...wrap };
     this.#open++;
     const isSuspect = mayReuseSequences(this.#call, draft);
     const respond: Respond = (answer) => {

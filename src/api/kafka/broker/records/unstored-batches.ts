@@ -15,6 +15,7 @@ import {
   KAFKA_PREFIX_BYTES,
   readKafkaHead,
 } from "../../../../core/entries/kafka-batch.ts";
+import { KAFKA_SEQUENCES } from "../../../../core/state/producers.ts";
 
 /** After this time the client has stored the batch through another connection, or has given up. */
 const REMEMBERED = millis(60_000);
@@ -55,17 +56,17 @@ export class UnstoredBatches {
     const batches = this.#batches;
     const key = this.#numberOf(producerId, topic) * PARTITIONS + partition;
     const doubtful = this.#doubtful;
-    if (sequence <= (doubtful.get(key) ?? -1)) doubtful.delete(key);
+    if (!isAfter(sequence, doubtful.get(key) ?? sequence)) doubtful.delete(key);
     const timedOut = (): void => {
       if (doubtful.size >= BATCHES_MAX) doubtful.clear();
       doubtful.set(key, sequence);
     };
     const stored = (): boolean => {
       batches.delete(key);
-      return sequence <= (doubtful.get(key) ?? sequence);
+      return !isAfter(sequence, doubtful.get(key) ?? sequence);
     };
     const last = batches.get(key);
-    if (last?.epoch === epoch && last.sequence < sequence && now < last.until)
+    if (last?.epoch === epoch && isAfter(sequence, last.sequence) && now < last.until)
       return { isFirst: false, stored, timedOut };
     batches.delete(key);
     batches.set(key, { epoch, sequence, until: after(now, REMEMBERED) });
@@ -86,4 +87,10 @@ export class UnstoredBatches {
     this.#last = { producerId, topic, number };
     return number;
   }
+}
+
+/** Compares sequences, which begin at 0 again after 2^31. */
+function isAfter(sequence: number, other: number): boolean {
+  const distance = (sequence - other + KAFKA_SEQUENCES) % KAFKA_SEQUENCES;
+  return distance > 0 && distance < KAFKA_SEQUENCES / 2;
 }
