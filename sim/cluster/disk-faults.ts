@@ -169,7 +169,7 @@ export class DiskFaults {
   }
 
   #addSpaceForCheckpoints({ disk }: SimComputer): void {
-    const { options } = this.#parts.plan;
+    const { options, disk: planned } = this.#parts.plan;
     const image = disk.writtenImage();
     // These grow with the history, like the checkpoints.
     const lists = [CATALOGUE_FILE, ...ARCHIVE_MANIFESTS].map(
@@ -177,8 +177,10 @@ export class DiskFaults {
     );
     const listsBytes = lists.reduce((sum, bytes) => sum + bytes);
     for (const [file, { length }] of image) {
-      if (file.endsWith(".checkpoint") && length > CHECKPOINT_BYTES)
-        disk.growTo(leastDiskBytes(options, length) + listsBytes);
+      if (!file.endsWith(".checkpoint")) continue;
+      const neededBytes = leastDiskBytes(options, length);
+      const isTooSmall = planned.capacityBytes > 0 && planned.capacityBytes < neededBytes;
+      if (isTooSmall || length > CHECKPOINT_BYTES) disk.growTo(neededBytes + listsBytes);
     }
   }
 

@@ -106,6 +106,11 @@ test("a change of members explains a late read, but no late append and no warnin
   const change = served("change-membership", 5000);
   expect(foundAfter([], change, served("check-tail", 1100), served("append", 900))).toEqual([]);
   expect(foundAfter([], change, served("append", 1100))).toEqual(["symptom-caused"]);
+  const passedOn = served("append", 1100, undefined, true);
+  expect([foundAfter([], change, passedOn), foundAfter([], passedOn)]).toEqual([
+    [],
+    ["symptom-caused"],
+  ]);
   expect(foundAfter([], change, warning("snapshot-given-up"))).toEqual(["symptom-caused"]);
 });
 
