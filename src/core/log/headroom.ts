@@ -27,7 +27,7 @@ export class Headroom {
   /** Null until the first measurement, and if the file system does not say. */
   #measured: SpaceFigures | null = null;
   /** The size of the newest checkpoint. */
-  checkpointBytes: number;
+  #checkpointBytes: number;
   /** Bytes of frames and caches that were written since the opening. */
   #usedBytes = 0;
   /** `#usedBytes` when that measurement began. */
@@ -38,7 +38,7 @@ export class Headroom {
   #isCopying = false;
 
   constructor(parts: HeadroomParts, checkpointBytes: number) {
-    this.checkpointBytes = checkpointBytes;
+    this.#checkpointBytes = checkpointBytes;
     this.#parts = parts;
   }
 
@@ -64,6 +64,13 @@ export class Headroom {
 
   noteWritten(frameBytes: number): void {
     this.#usedBytes += frameBytes;
+  }
+
+  /** The state may be far larger than the last measurement assumed, as after a replay from its beginning. */
+  noteCheckpoint(stateBytes: number): void {
+    const { spareBytes = 0, headroomBytes = 0 } = this.figures ?? {};
+    if (stateBytes > 2 * this.#checkpointBytes && spareBytes < headroomBytes) this.request();
+    this.#checkpointBytes = stateBytes;
   }
 
   request(): void {
@@ -137,7 +144,7 @@ export class Headroom {
     const segmentBytes = options.indexEntriesMax * INDEX_SLOT_BYTES + options.preallocateBytes;
     // With small segments, the entries of `workBytes` begin further ones, each with its checkpoint.
     const rolls = Math.floor(workBytes / options.segmentBytesMax);
-    const checkpointsBytes = (2 + rolls) * this.checkpointBytes;
+    const checkpointsBytes = (2 + rolls) * this.#checkpointBytes;
     const filesBytes = largestBytes + tableBytes + segmentBytes + checkpointsBytes;
     const headroomBytes = filesBytes + workBytes + Math.floor(storedBytes / GROWTH_DIVISOR);
     return { headroomBytes, workBytes, largestBytes, storedBytes };

@@ -49,7 +49,7 @@ export class CheckpointWriter {
     this.newestIndex = index;
     this.waiting = checkpoint;
     this.#stateBytes = checkpoint.state.length;
-    this.#parts.headroom.checkpointBytes = this.#stateBytes;
+    this.#parts.headroom.noteCheckpoint(this.#stateBytes);
     this.isWanted = false;
     this.#asked = trimmedIn(this.#parts.options, checkpoint.state);
   }
