@@ -176,3 +176,14 @@ test("a partition that cannot be read is reported, and compacted later", () => {
   one.append(["b"]);
   expect(one.compact(at(2000))).toBe("8,11,12");
 });
+
+test("a run that is too short to read a partition still saves how long its tombstones have waited", () => {
+  const { compacting } = new OnePartition({ tombstoneMs: 600_000 }).append(UPDATES);
+  const through = UPDATES.length as LogIndex;
+  const wait = { through, before: 0 as LogIndex, waitedMs: 60_000 };
+  const marks = [{ id: P1, cleanTo: through, purgedTo: 0 as LogIndex, wait }];
+  compacting.start(marks);
+  compacting.received(N2, { kind: "compacted", partitions: [[P1, through]] });
+  compacting.begin(at(0));
+  expect(compacting.newMarks(at(2), marks, true)).toMatchObject([{ wait: { waitedMs: 180_000 } }]);
+});
