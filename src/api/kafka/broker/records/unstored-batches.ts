@@ -15,7 +15,7 @@ import {
   KAFKA_PREFIX_BYTES,
   readKafkaHead,
 } from "../../../../core/entries/kafka-batch.ts";
-import { KAFKA_SEQUENCES } from "../../../../core/state/producers.ts";
+import { KAFKA_SEQUENCES } from "../../../../core/entries/record-batch.ts";
 
 /** After this time the client has stored the batch through another connection, or has given up. */
 const REMEMBERED = millis(60_000);
