@@ -1031,6 +1031,8 @@ test("a large batch brings no space to a disk that stays full", async () => {
     times: 60,
     everyMs: 10,
   });
+  // A smaller disk would get space for its checkpoints.
+  plan.disk.capacityBytes = 108_000;
   const untrimmed = decodePlan(JSON.stringify({ ...plan, makesRoomAfterMs: 60_000 }));
   const { violation } = await runPlanAsync(untrimmed);
   expect(violation).toMatchObject({
