@@ -4,7 +4,6 @@
 
 import { Caller } from "../../src/api/service/caller.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
-import { mayTimeBeBehind } from "../checks/retention/retention.ts";
 import type { KeyedAppend } from "../clients/history.ts";
 import { KEYED_TOPIC, type ProgramOf } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
@@ -80,8 +79,6 @@ export class RepeatingCallers {
   async #appendNew(): Promise<void> {
     const { stage, waitsFor } = this.#environment;
     if (stage.nodes.some(({ disk }) => disk.isBounded)) return;
-    // Windows count in log time, which stands still while most clocks are behind it.
-    if (mayTimeBeBehind(stage.plan, [...stage.nodes.keys()], stage.plan.nodes)) return;
     waitsFor("room for a new idempotency key");
     const request = this.#draw();
     while (!(await this.#call(request))) await sleep(RETRY_MS);

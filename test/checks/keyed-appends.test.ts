@@ -15,7 +15,7 @@ const at = (...offsets: number[]) => ({
 });
 const reused = (offset: number) => ({ reusedAt: { partition: 0, offset } });
 
-/** Each value is one entry, at the time after its @. The window has 100 ms. */
+/** Each value is one entry, with its log time after @, and then its real time. The window has 100 ms. */
 test.each<[string | undefined, string[], KeyedAppend[]]>([
   [
     undefined,
@@ -24,6 +24,10 @@ test.each<[string | undefined, string[], KeyedAppend[]]>([
   ],
   [undefined, ["k/0/0@0", "k/1/0@100"], [call(at(0)), call(at(1), 1)]],
   [undefined, ["k/0/0@500", "other/0/0@0", "k/0/0@100"], []],
+  [undefined, ["k/0/0@0@0", "other/0/0@40@40", "k/0/0@40@100"], []],
+  ["key-stored-once", ["k/0/0@0@0", "other/0/0@40@40", "k/0/0@40@99"], []],
+  ["key-stored-once", ["k/0/0@0@0", "other/0/0@0@60", "k/0/0@60@60"], []],
+  ["key-stored-once", ["other/0/0@0@0", "k/0/0@0@500", "k/0/0@0@599"], []],
   ["key-stored-once", ["k/0/0@0", "k/0/0@99"], []],
   ["key-stored-once", ["k/0/0@0", "k/1/0@99"], []],
   ["key-stored-once", ["k/0/0@500", "other/0/0@0", "k/0/0@99"], []],
@@ -42,7 +46,7 @@ test.each<[string | undefined, string[], KeyedAppend[]]>([
   ["refusal-true", ["k/0/0@0"], [call(reused(0))]],
   ["refusal-true", [], [call(reused(0), 1)]],
 ])("%s: %j", (property, entries, calls) => {
-  const split = entries.map((entry) => entry.split("@") as [string, string]);
+  const split = entries.map((entry) => entry.split("@") as [string, string, string?]);
   const records = split.map(([value], offset) => ({
     partition: 0,
     offset,
@@ -50,5 +54,8 @@ test.each<[string | undefined, string[], KeyedAppend[]]>([
     value,
   }));
   const times = split.map(([, time]) => Number(time));
-  expect(checkKeyedAppends(calls, { records, times, windowMs: 100 })?.property).toBe(property);
+  const writtenAt = split.map(([, , at]) => Number(at));
+  expect(checkKeyedAppends(calls, { records, times, writtenAt, windowMs: 100 })?.property).toBe(
+    property,
+  );
 });

@@ -709,6 +709,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(archives.count("change-refused")).toBe(1);
     expect(archives.count("n0 serves-all-records")).toBeGreaterThan(0);
   },
+  "keys-expire-while-clocks-are-behind": ({ archives }) => {
+    expect(archives.count("overloaded")).toBeGreaterThan(0);
+  },
   "large-batch-waits-for-added-space": ({ archives }) => {
     expect(archives.count("disk-filling")).toBeGreaterThan(0);
   },

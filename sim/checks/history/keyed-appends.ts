@@ -1,8 +1,10 @@
 // Compares the answers to appends with idempotency keys with the records in the log. It knows nothing of
 // hashes or tables: each value names its key, its variant and its place in the request.
 
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { KeyedAppend } from "../../clients/history.ts";
 import { describeValue } from "../../observe/format.ts";
+import type { Computer } from "../../observe/observer.ts";
 import { KEYED_TOPIC } from "../../plan/programs.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -21,15 +23,25 @@ export interface KeyedLog {
   readonly records: readonly KeyedRecord[];
   /** The log time of each entry, from index 1 on. */
   readonly times: readonly number[];
+  /** When a leader wrote each of them, in ms of the fastest monotonic clock; NaN for old data. */
+  readonly writtenAt: readonly number[];
   readonly windowMs: number;
 }
 
 export class KeyedAppends extends Checker {
   readonly #truth: GroundTruth;
+  /** By term: when its leader first had each entry from the index `first` on, in microseconds. */
+  readonly #written = new Map<number, { readonly first: number; readonly at: number[] }>();
 
   constructor(truth: GroundTruth) {
     super();
     this.#truth = truth;
+  }
+
+  raftChanged(_node: Computer, { role, term, commitIndex, lastIndex }: RaftStatus): void {
+    if (role !== "leader") return;
+    const { first, at } = this.#written.getOrInsert(term, { first: commitIndex, at: [] });
+    while (first + at.length <= lastIndex) at.push(this.stage.now);
   }
 
   atEnd(): void {
@@ -45,7 +57,13 @@ export class KeyedAppends extends Checker {
     records.sort((a, b) => a.index - b.index);
     const times = committed.heads.map(({ timestamp }) => timestamp);
     const windowMs = topic.settings.idempotencyWindowMs ?? Infinity;
-    this.report(checkKeyedAppends(this.stage.history.keyedAppends, { records, times, windowMs }));
+    const rate = 1 + Math.max(0, ...this.stage.plan.driftPpm) / 1e6;
+    const writtenAt = committed.heads.map(({ term, index }) => {
+      const { first = 0, at = [] } = this.#written.get(term) ?? {};
+      return ((at[index - first] ?? Number.NaN) * rate) / 1000;
+    });
+    const log = { records, times, writtenAt, windowMs };
+    this.report(checkKeyedAppends(this.stage.history.keyedAppends, log));
   }
 }
 
@@ -61,10 +79,20 @@ export function checkKeyedAppends(calls: readonly KeyedAppend[], log: KeyedLog):
 
 const isFirst = ({ value }: KeyedRecord): boolean => value.endsWith("/0");
 
-/** The log time between two records. If it is set back, a window counts from there. */
-function countPassedMs({ times }: KeyedLog, before: KeyedRecord, record: KeyedRecord): number {
-  const between = times.slice(before.index - 1, record.index);
-  return (between.at(-1) ?? 0) - between.reduce((a, b) => Math.min(a, b));
+/**
+ * The greatest age that a key had between two records. It counts in log time, from where that was last
+ * set back. While log time stands still, real time counts besides.
+ */
+function countPassedMs(log: KeyedLog, before: KeyedRecord, record: KeyedRecord): number {
+  const { times, writtenAt } = log;
+  let [earliest, stoodSince, passedMs] = [Infinity, 0, 0];
+  for (let place = before.index - 1; place < record.index; place++) {
+    const [time = 0, at = Number.NaN] = [times[place], writtenAt[place]];
+    if (earliest === Infinity || time !== times[place - 1]) stoodSince = at;
+    earliest = Math.min(earliest, time);
+    passedMs = Math.max(passedMs, time - earliest + Math.ceil(at - stoodSince || 0));
+  }
+  return passedMs;
 }
 
 /** The records of a key, by their values. Each comes with the number of times that its request was stored. */

@@ -48,9 +48,14 @@ export class IdleRows {
   readonly #settings: ClusterSettings;
   readonly #now: WallMs;
   readonly #gaps: readonly Gap[];
+  readonly #stoodMs: (key: StoredKey) => number;
 
-  /** `now` is the log time that the next entry would get. */
-  constructor(state: State, now: WallMs) {
+  /**
+   * `now` is the log time that the next entry would get. `stoodMs` says how long a key has waited
+   * besides, while log time stood still.
+   */
+  constructor(state: State, now: WallMs, stoodMs: (key: StoredKey) => number = () => 0) {
+    this.#stoodMs = stoodMs;
     const last = state.end.timestamp;
     this.#state = state;
     this.#settings = state.settings.latest;
@@ -116,10 +121,11 @@ export class IdleRows {
    */
   #keys(take: Take): void {
     const sinces = new Map<PartitionId, number>();
-    this.#state.keys.order.walk(({ partition, timestamp, keyHash }) => {
+    this.#state.keys.order.walk((key) => {
+      const { partition, timestamp, keyHash } = key;
       const since = sinces.get(partition) ?? this.#keysSince(partition);
       sinces.set(partition, since);
-      return timestamp > since || take({ kind: "key", keyHash });
+      return timestamp - this.#stoodMs(key) > since || take({ kind: "key", keyHash });
     });
   }
 

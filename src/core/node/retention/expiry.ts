@@ -9,7 +9,7 @@ import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Control } from "../../entries/entry.ts";
-import { KEYS_FULL } from "../../state/idempotency-keys.ts";
+import { KEYS_FULL, type StoredKey } from "../../state/idempotency-keys.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
 import type { State } from "../../state/state.ts";
@@ -29,6 +29,8 @@ const PAUSE = millis(10);
 const ROOM_SHARE = 1 / 1000;
 /** Extra memory that is freed for a few more rows than the present one, for the same reason. */
 const EXTRA_BYTES = 16_384;
+/** Log time stands still if the clocks are this far behind it. */
+const BEHIND_MS_MIN = 2000;
 
 type FullTable = AgeingTable | "table-bytes";
 
@@ -51,6 +53,8 @@ export class Expiry implements Duty {
   #sweptIndex = -1;
   /** PERF: a search that finds nothing may pass many rows, so it is not repeated for each request. */
   #futile: { readonly table: FullTable; readonly time: WallMs } | null = null;
+  /** The log time that stands still, and when this node first saw each idempotency key at that time. */
+  #standstill: { readonly at: WallMs; readonly seen: WeakMap<StoredKey, Instant> } | null = null;
 
   constructor(parts: ExpiryParts) {
     this.#parts = parts;
@@ -90,7 +94,7 @@ export class Expiry implements Duty {
     const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
     const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
     const needed = table === "groups" ? size - max + 1 : wanted;
-    const rows = this.#spareRows(new IdleRows(state, time), table, wanted, needed);
+    const rows = this.#spareRows(this.#idleRows(now, time), table, wanted, needed);
     const isLong = table === "producers" || table === "idempotency-keys";
     this.#futile = rows.length === 0 && isLong ? { table, time } : null;
     return this.#remove(now, time, rows);
@@ -114,6 +118,20 @@ export class Expiry implements Duty {
     return this.#remove(now, time, rows);
   }
 
+  /**
+   * After the clocks have gone back, log time stands still for up to a day. Idempotency keys would
+   * fill their table within minutes, so they age by the monotonic clock meanwhile.
+   */
+  #idleRows(now: Instant, time: WallMs): IdleRows {
+    const { state } = this.#parts.replica;
+    const at = state.end.timestamp;
+    if (this.#standstill?.at !== at)
+      this.#standstill = at - time >= BEHIND_MS_MIN ? { at, seen: new WeakMap() } : null;
+    if (this.#standstill === null) return new IdleRows(state, time);
+    const { seen } = this.#standstill;
+    return new IdleRows(state, time, (key) => (now - seen.getOrInsert(key, now)) / 1000);
+  }
+
   #isFutile(table: FullTable, time: WallMs): boolean {
     return this.#futile?.table === table && Math.abs(time - this.#futile.time) < 50;
   }
@@ -124,7 +142,7 @@ export class Expiry implements Duty {
     if (gate.enter() === null) return false;
     const { state, logTimeSince } = replica;
     const time = this.#parts.clocks.stamp(now);
-    const idle = new IdleRows(state, time);
+    const idle = this.#idleRows(now, time);
     const { stepMs } = state.idleClock;
     const silentMs = time - state.end.timestamp;
     // After a start or a leap, this duty is not the first to put a time into the log that may be wrong.
