@@ -233,9 +233,11 @@ export class RefusalReasons extends Checker {
     return this.#isNearlyFull(request.draft.bytes.length);
   }
 
-  /** The headroom also has room for two checkpoints. */
+  /** The headroom also has room for two checkpoints, and for one with each segment that `workBytes` may begin. */
   #isNearlyFull(batchBytes: number): boolean {
-    const freeBytes = this.#freeBytesMin - 2 * this.#checkpointBytes;
+    const { workBytes, segmentBytesMax } = this.stage.plan.options;
+    const checkpoints = 2 + Math.floor((workBytes ?? 0) / segmentBytesMax);
+    const freeBytes = this.#freeBytesMin - checkpoints * this.#checkpointBytes;
     return isNearlyFull(this.stage.plan, freeBytes, batchBytes);
   }
 
