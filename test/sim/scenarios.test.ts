@@ -873,6 +873,10 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(library.fencedEnds).not.toEqual([]);
     archives.expectInOrder("became-leader", "became-leader", "transaction-timed-out");
   },
+  "full-leader-needs-many-merges": ({ archives }) => {
+    expect(archives.count("n1 disk-full")).toBeGreaterThan(0);
+    expect(archives.count("n1 snapshot-sent")).toBeGreaterThan(0);
+  },
   "full-leader-sends-a-slow-snapshot": ({ archives }) => {
     expect(archives.count("n2 disk-filling")).toBeGreaterThan(0);
     expect(archives.count("n2 snapshot-sent")).toBeGreaterThan(0);

@@ -111,6 +111,8 @@ export interface MergeView {
   readonly packsDueAt: number;
   /** Whether the last merge has packed some files, and left others that are due. */
   readonly hasMoreToPack: boolean;
+  /** The last pass was urgent, has freed space, and has left more for the next one. */
+  readonly hasMoreToFree: boolean;
   /** Whether an adoption or a merge is in progress. */
   readonly isRunning: boolean;
   /** The checkpoint whose trims the last merge has followed; 0 if it left work undone. */

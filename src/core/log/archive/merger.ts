@@ -65,6 +65,7 @@ export class Merger implements MergeView {
   /** The last pass has removed all replaced records up to this entry. */
   compactedTo = NO_INDEX;
   hasMoreToPack = false;
+  hasMoreToFree = false;
   /** The checkpoint of the last pass, if that has done all it planned; else 0. */
   mergedAt = NO_INDEX;
 
@@ -171,6 +172,7 @@ export class Merger implements MergeView {
     this.compactedTo = NO_INDEX;
     this.mergedAt = NO_INDEX;
     this.hasMoreToPack = false;
+    this.hasMoreToFree = false;
     const starts = yield* this.newestStarts();
     if (starts === null || archive.isFrozen) return;
     const { index: end } = this.#parts.bounds.start;
@@ -187,6 +189,7 @@ export class Merger implements MergeView {
     let isClean = isWhole && !this.#parts.bounds.lacksStart;
     isClean &&= archive.files.every(({ id }) => measures.has(id));
     let isDone = isClean;
+    let hasMerged = false;
     const wasUsedUp = headroom.isUsedUp;
     for (const group of groups) {
       // The disk has become full, so an urgent pass takes over.
@@ -194,12 +197,11 @@ export class Merger implements MergeView {
         isClean = isDone = false;
         break;
       }
-      if (
-        yield* archive.preparing.around(() =>
-          this.#ifPossible(this.#mergeWithRoom(group, starts, request)),
-        )
-      )
+      const merge = () => this.#ifPossible(this.#mergeWithRoom(group, starts, request));
+      if (yield* archive.preparing.around(merge)) {
+        hasMerged = true;
         continue;
+      }
       isDone = false;
       if (group.some(({ file }) => measures.get(file.id)?.hasReplaced)) isClean = false;
     }
@@ -207,6 +209,7 @@ export class Merger implements MergeView {
     this.passes++;
     if (isClean) this.compactedTo = end;
     if (isDone) this.mergedAt = starts.at;
+    this.hasMoreToFree = hasMerged && !isWhole;
     this.hasMoreToPack = isDone && this.packsDueAt <= request.time;
   }
 

@@ -212,7 +212,10 @@ export class Archiving implements Duty {
 
   onPressure(now: Instant, pressure: Pressure): void {
     // The last merge has left files that are now worth a copy.
-    if (this.#pressure === "plenty") this.#mergedTo = null;
+    if (this.#pressure === "plenty") {
+      this.#mergedTo = null;
+      this.#oweAnotherRound();
+    }
     this.#pressure = pressure;
     if (this.#runner.isIdle && this.#isNeeded(now))
       this.#next = earlier(this.#next, this.#isUrgent ? now : after(now, this.#restTime));
@@ -244,6 +247,10 @@ export class Archiving implements Duty {
   #owesSpace(rounds: number): boolean {
     const freedIndex = this.#freedTrimIndexes[rounds - 1] ?? 0;
     return this.#pressure === "full" && freedIndex < this.#lastTrimIndex;
+  }
+
+  #oweAnotherRound(): void {
+    this.#freedTrimIndexes = this.#freedTrimIndexes.slice(0, FREEING_ROUNDS - 1);
   }
 
   /** Whether a pin may keep removed records on a full disk. */
@@ -414,6 +421,7 @@ export class Archiving implements Duty {
     const isPartial = this.#compacting.pass?.isPartial === true || merges.hasMoreToPack;
     this.#compacting.finish(now, merges.compactedTo);
     this.#rest(now);
+    if (merges.hasMoreToFree) this.#oweAnotherRound();
     if (isPartial && !this.#hasFailed) this.#next = after(now, this.#shortRestTime);
   }
 
