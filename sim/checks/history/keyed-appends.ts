@@ -81,7 +81,7 @@ const isFirst = ({ value }: KeyedRecord): boolean => value.endsWith("/0");
 
 /**
  * The greatest age that a key had between two records. It counts in log time, from where that was last
- * set back. While log time stands still, real time counts besides.
+ * set back. While log time stands still, real time is added.
  */
 function countPassedMs(log: KeyedLog, before: KeyedRecord, record: KeyedRecord): number {
   const { times, writtenAt } = log;

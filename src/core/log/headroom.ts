@@ -66,7 +66,7 @@ export class Headroom {
     this.#usedBytes += frameBytes;
   }
 
-  /** The state may be far larger than the last measurement assumed, as after a replay from its beginning. */
+  /** Measures a nearly full disk again if the state has more than doubled, as after a replay of the whole log. */
   noteCheckpoint(stateBytes: number): void {
     const { spareBytes = 0, headroomBytes = 0 } = this.figures ?? {};
     if (stateBytes > 2 * this.#checkpointBytes && spareBytes < headroomBytes) this.request();

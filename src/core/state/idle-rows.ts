@@ -51,8 +51,8 @@ export class IdleRows {
   readonly #stoodMs: (key: StoredKey) => number;
 
   /**
-   * `now` is the log time that the next entry would get. `stoodMs` says how long a key has waited
-   * besides, while log time stood still.
+   * `now` is the log time that the next entry would get. `stoodMs` returns the additional age of a
+   * key: the time that has passed while log time stood still.
    */
   constructor(state: State, now: WallMs, stoodMs: (key: StoredKey) => number = () => 0) {
     this.#stoodMs = stoodMs;

@@ -249,6 +249,7 @@ export class Archiving implements Duty {
     return this.#pressure === "full" && freedIndex < this.#lastTrimIndex;
   }
 
+  /** Keeps pins from holding up a full disk until one more round has finished. */
   #oweAnotherRound(): void {
     this.#freedTrimIndexes = this.#freedTrimIndexes.slice(0, FREEING_ROUNDS - 1);
   }
