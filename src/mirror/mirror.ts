@@ -8,7 +8,7 @@ import type { CairnClient, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { topicPrefix } from "./positions.ts";
 import { type MirrorOptions, openSession, type Session } from "./session.ts";
-import { MirrorError, mirrored, Side, type SideName } from "./side.ts";
+import { isOvertaken, MirrorError, mirrored, Side, type SideName } from "./side.ts";
 import { TopicCopy } from "./topic-copy.ts";
 
 /** A topic that keeps failing is tried again after at most this many polls. */
@@ -169,9 +169,11 @@ export class Mirror {
     } catch (error) {
       if (job.isCancelled) return;
       if (!(error instanceof MirrorError)) throw error;
+      // Takes over at the first poll after the other instance has stopped.
+      if (isOvertaken(error)) job.failures = 0;
       job.pollsLeft = Math.min(2 ** job.failures++, BACKOFF_POLLS_MAX);
       // A stream also breaks for reasons that the next attempt resolves or describes better.
-      if (!isFollowing || error.failure === null) this.#failed(name, error);
+      if (!isFollowing || error.isRefusal) this.#failed(name, error);
     }
   }
 
@@ -187,7 +189,7 @@ export class Mirror {
 
   /** Every named topic needs the operator, so there is nothing to wait for. */
   #isAllRefused(): boolean {
-    return this.#options.topics.every((name) => this.#troubles.get(name)?.error.failure === null);
+    return this.#options.topics.every((name) => this.#troubles.get(name)?.error.isRefusal);
   }
 
   #failed(topic: string | null, error: MirrorError): void {
@@ -195,7 +197,7 @@ export class Mirror {
     const isSame = known?.error.code === error.code && known.error.side === error.side;
     if (isSame && performance.now() - known.reportedAt < REMIND_MS) return;
     this.#troubles.set(topic, { error, reportedAt: performance.now() });
-    const next = this.#options.follow && error.failure !== null ? "; retrying" : "";
+    const next = this.#options.follow && !error.isRefusal ? "; retrying" : "";
     this.#options.notice({ topic, code: error.code, message: error.message + next });
   }
 

@@ -1,14 +1,5 @@
-// Copies one partition, each record once, however often the mirror is killed.
-//
-// To the target the mirror is a producer, and the target counts a producer's records atomically
-// with appending them. A new process asks for that count, and continues at the source offset
-//
-//   base + skipped + sequence
-//
-// Transactions and compaction leave offsets without records. `skipped` is stored after the append
-// that passed them, so the mirror notes before the append where it will lead. Not in a compacted
-// topic, where the same number of records can end elsewhere later: a crash there repeats records of
-// one batch, in order, and never loses one.
+// Copies one partition, each record once, however often the mirror is killed, and however many
+// instances of it run. bookmark.ts keeps its position.
 
 import { createHash } from "node:crypto";
 import { NO_SEQUENCE } from "../api/proto/rpc-messages.ts";
@@ -25,10 +16,11 @@ import { quoted } from "../core/base/encoding/shell-word.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { batchesOf } from "./batches.ts";
+import { Bookmark } from "./bookmark.ts";
 import type { Origins } from "./origins.ts";
 import type { Positions } from "./positions.ts";
 import type { Session } from "./session.ts";
-import { MirrorError, nullIf, type Side } from "./side.ts";
+import { MirrorError, nullIf, overtakenError, type Side } from "./side.ts";
 
 /** A busy partition stores its last record after this many batches, an idle one at once. */
 const STORE_EVERY = 100;
@@ -51,10 +43,8 @@ export class PartitionCopy {
   readonly #isCompacted: boolean;
   readonly #holdsRetries: boolean;
   #isOpen = false;
-  #base = 0;
-  #sequence = 0;
-  /** The next source offset to copy. */
-  #next = 0;
+  /** Set by `#open`. */
+  #mark!: Bookmark;
 
   constructor(session: Session, pair: TopicPair, partition: number, positions: Positions) {
     this.#session = session;
@@ -71,12 +61,12 @@ export class PartitionCopy {
   /** Copies at least the records that the source had when it gave this description. */
   async catchUp({ partitions }: TopicDescription, signal: AbortSignal): Promise<void> {
     const bounds = partitions[this.#partition];
-    if (bounds === undefined || (this.#isOpen && this.#next >= bounds.endOffset)) return;
+    if (bounds === undefined || (this.#isOpen && this.#mark.next >= bounds.endOffset)) return;
     await this.#session.slots.run(signal, async () => {
       if (!this.#isOpen) await this.#open(bounds);
-      if (this.#next < bounds.endOffset) await this.copy(false, signal);
+      if (this.#mark.next < bounds.endOffset) await this.copy(false, signal);
       // The last offsets may have no records.
-      if (this.#next < bounds.endOffset) await this.#moveTo(bounds.endOffset);
+      if (this.#mark.next < bounds.endOffset) await this.#mark.skipTo(bounds.endOffset, "empty");
     });
   }
 
@@ -88,7 +78,7 @@ export class PartitionCopy {
       } catch (error) {
         if (!(error instanceof MirrorError) || error.code !== "offset-out-of-range") throw error;
         const start = Number(error.failure?.facts["startOffset"] ?? 0);
-        if (start <= this.#next) throw error;
+        if (start <= this.#mark.next) throw error;
         await this.#passGap(start);
       }
     }
@@ -98,41 +88,46 @@ export class PartitionCopy {
   async #open({ startOffset, endOffset }: PartitionBounds): Promise<void> {
     const { begin } = this.#session;
     const positions = this.#positions;
+    const sequence = await this.#askSequence();
+    if (sequence > 0) {
+      await positions.reload();
+      await this.#checkSequence(sequence);
+    }
     const stored = positions.get("");
-    this.#base = stored ?? begin ?? startOffset;
-    this.#sequence = await this.#askSequence();
-    if (begin !== null && begin !== this.#base) {
+    const base = stored ?? begin ?? startOffset;
+    if (begin !== null && begin !== base) {
       const what = `the mirror began at offset ${stored} already`;
       throw new MirrorError("target", "begin", `${what}; leave out --begin, or use --name NEW`);
     }
-    if (stored === undefined && (this.#base < startOffset || this.#base > endOffset)) {
+    if (stored === undefined && (base < startOffset || base > endOffset)) {
       const text = `--begin must be an offset from ${startOffset} to ${endOffset}`;
       throw new MirrorError("source", "begin", text);
     }
-    if (stored === undefined && this.#sequence > 0) {
+    if (stored === undefined && sequence > 0) {
       const what = `it has records of this mirror, but not the cursor ${positions.prefix}`;
       throw new MirrorError("target", "position-lost", `${what}; ${startAgain(this.#topic)}`);
     }
-    const counted = Math.max(
-      this.#base + (positions.get("/skipped") ?? 0) + this.#sequence,
-      positions.get(`/after/${this.#sequence}`) ?? 0,
-    );
-    const ends = positions.under("/last/").map(([, offset]) => offset + 1);
-    const next = Math.max(counted, positions.get("/done") ?? 0, ...ends);
-    if (endOffset < next) {
-      const why = `it ends at offset ${endOffset}, and the target has its records up to ${next}`;
-      throw restoredError(this.#topic, why);
-    }
+    this.#mark = new Bookmark(positions, base, sequence, this.#isCompacted);
+    const { next } = this.#mark;
+    if (endOffset < next) await this.#checkEnd(next);
     if (endOffset > startOffset) await this.#checkRecords(stored === undefined && begin === null);
-    if (next > counted && !this.#isCompacted) {
+    if (this.#mark.isForgotten) {
       const what = `it has forgotten the mirror's producer for partition ${this.#partition}`;
       const how = `continuing at offset ${next}, which repeats records only after a crash there`;
       this.#notice("producer-forgotten", `target: ${what}; ${how}`);
     }
-    await positions.set("", this.#base);
-    await this.#moveTo(next);
+    await this.#mark.begin();
     this.#advanced(next, 0);
     this.#isOpen = true;
+  }
+
+  /** Rejects if the source ends before `next`. Asks again, because another instance may have copied newer records. */
+  async #checkEnd(next: number): Promise<void> {
+    const topic = await this.#session.source.topic(this.#topic);
+    const end = topic?.partitions[this.#partition]?.endOffset;
+    if (end === undefined || end >= next) return;
+    const why = `it ends at offset ${end}, and the target has its records up to ${next}`;
+    throw restoredError(this.#topic, why);
   }
 
   /** Rejects unless the source is still the log from which the target was copied. */
@@ -144,7 +139,7 @@ export class PartitionCopy {
       throw restoredError(this.#topic, why);
     }
     if (!isNew || this.#pair.to.partitions[this.#partition]?.endOffset === 0) return;
-    const first = `/first/${await this.#hashAt(this.#base)}`;
+    const first = `/first/${await this.#hashAt(this.#mark.base)}`;
     const twin = this.#session.known.find(({ name }) => name.endsWith(first));
     if (twin === undefined || twin.timestampMs < this.#pair.to.createdMs)
       return this.#checkSharedHistory();
@@ -160,7 +155,7 @@ export class PartitionCopy {
   async #checkSharedHistory(): Promise<void> {
     const { target } = this.#session;
     const { startOffset = 0, endOffset = 0 } = this.#pair.to.partitions[this.#partition] ?? {};
-    const from = Math.max(this.#base, startOffset);
+    const from = Math.max(this.#mark.base, startOffset);
     if (from >= endOffset) return;
     const read = await target.call(() =>
       this.#read({ from, limit: 1 }, target).next().catch(nullIf("permission-denied")),
@@ -180,7 +175,7 @@ export class PartitionCopy {
   }
 
   async #stream(follow: boolean, signal: AbortSignal): Promise<void> {
-    const reading = this.#read({ from: this.#next, follow, signal });
+    const reading = this.#read({ from: this.#mark.next, follow, signal });
     let batches = 0;
     let last: ReadRecord | undefined;
     for await (const records of batchesOf(reading, this.#session.pollMs)) {
@@ -201,49 +196,49 @@ export class PartitionCopy {
   }
 
   async #copyBatch(records: readonly ReadRecord[]): Promise<void> {
-    const [first, last, from] = [records[0], records.at(-1), this.#next];
+    const [first, last, from] = [records[0], records.at(-1), this.#mark.next];
     if (first === undefined || last === undefined) return;
     await this.#pair.origins.passOn();
-    if (first.offset === this.#base) {
+    if (first.offset === this.#mark.base) {
       await this.#positions.set(`/first/${this.#hashOf(first)}`, first.offset);
     }
-    if (last.offset + 1 - from > records.length && !this.#isCompacted)
-      await this.#positions.set(`/after/${this.#sequence + records.length}`, last.offset + 1);
-    await this.#append(this.#sequence, records.map(withOwnTime));
-    this.#sequence += records.length;
-    await this.#moveTo(last.offset + 1);
+    await this.#mark.advance(records.length, last.offset + 1, () => this.#appendNext(records));
     this.#advanced(from, records.length);
+  }
+
+  async #appendNext(records: readonly ReadRecord[]): Promise<void> {
+    const { sequence } = this.#mark;
+    try {
+      await this.#append(sequence, records.map(withOwnTime));
+    } catch (error) {
+      // The target refuses a sequence number that another instance has used with one of these codes.
+      const code = error instanceof MirrorError ? error.code : null;
+      if (code === "malformed" || code === "duplicate-forgotten")
+        await this.#checkSequence(sequence);
+      throw error;
+    }
   }
 
   async #passGap(start: number): Promise<void> {
     await this.#session.source.call(() => this.#checkTopic());
-    const offsets = `offsets ${this.#next} to ${start - 1} of partition ${this.#partition}`;
+    await this.#checkSequence(this.#mark.sequence);
+    const offsets = `offsets ${this.#mark.next} to ${start - 1} of partition ${this.#partition}`;
     const what = `${offsets} were trimmed before they were copied`;
     // In a compacted topic they may all have been replaced by later records. Trimmed retries are finished.
     if (!this.#isCompacted && !this.#holdsRetries && !this.#session.skipGaps) {
       throw new MirrorError("source", "gap", `${what}; to continue without them, add --skip-gaps`);
     }
     this.#notice("gap-skipped", `source: ${what}; continuing at ${start}`);
-    await this.#moveTo(start);
+    await this.#mark.skipTo(start, "trimmed");
   }
 
-  async #moveTo(next: number): Promise<void> {
-    this.#next = next;
-    const skipped = next - this.#base - this.#sequence;
-    if (skipped > 0) await this.#positions.set("/skipped", skipped);
-    for (const [sequence, offset] of this.#positions.under("/after/"))
-      if (offset <= next) await this.#positions.delete(`/after/${sequence}`);
-  }
-
-  /** The target forgets idle producers but never a cursor, so this is also a fallback position. */
   async #storeLast(record: ReadRecord | undefined): Promise<void> {
-    if (record === undefined) return;
-    const hash = this.#hashOf(record);
-    await this.#positions.set(`/last/${hash}`, record.offset);
-    await this.#positions.delete("/done");
-    for (const [old] of this.#positions.under("/last/")) {
-      if (old !== hash) await this.#positions.delete(`/last/${old}`);
-    }
+    if (record !== undefined) await this.#mark.storeLast(this.#hashOf(record), record.offset);
+  }
+
+  /** Rejects if another instance has appended beyond `sequence`. */
+  async #checkSequence(sequence: number): Promise<void> {
+    if ((await this.#askSequence()) > sequence) throw overtakenError();
   }
 
   /** An append with an impossible sequence number is refused with the expected one. */
@@ -293,7 +288,7 @@ export class PartitionCopy {
 
   #advanced(from: number, records: number): void {
     const place = { topic: this.#topic, partition: this.#partition };
-    this.#session.advanced({ ...place, from, end: this.#next, records });
+    this.#session.advanced({ ...place, from, end: this.#mark.next, records });
   }
 
   #notice(code: string, message: string): void {

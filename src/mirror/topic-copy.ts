@@ -40,7 +40,13 @@ export class TopicCopy {
       (await target.topic(name)) ??
       (await target.call(async (client) => {
         const { settings, partitions } = from;
-        await client.createTopic(name, { settings, partitions: partitions.length });
+        try {
+          await client.createTopic(name, { settings, partitions: partitions.length });
+        } catch (error) {
+          // Another instance may have created it.
+          const isTaken = error instanceof CairnError && error.code === "topic-exists";
+          if (!isTaken || (await target.topic(name)) === null) throw error;
+        }
         return mirrored(await client.describeTopic(name));
       }));
     const copy = new TopicCopy(session, from, to);
@@ -87,7 +93,7 @@ export class TopicCopy {
 
   /** Runs `work` with `more` settings and with compaction paused at the target. Retention does not begin meanwhile. */
   async #withoutCompaction(more: Partial<TopicSettings>, work: () => Promise<void>): Promise<void> {
-    const before = this.#settings;
+    const before = await this.#readSettings();
     await this.#configure({ ...before, ...more, ...(before.cleanup !== "delete" && KEEP_ALL) });
     try {
       await work();
@@ -136,7 +142,7 @@ export class TopicCopy {
     }
     if (from.name === DEFAULT_TOPIC) return;
     // Only now is it certain that the source is the right one.
-    const safer = chooseSaferSettings(this.#settings, from.settings);
+    const safer = chooseSaferSettings(await this.#readSettings(), from.settings);
     await this.#configure({ ...from.settings, ...safer });
     this.#reportKept(safer);
   }
@@ -177,6 +183,13 @@ export class TopicCopy {
     const remedy = `if that is wanted, run \`cairn topics configure ${name}\` at the target`;
     const why = "the mirror never makes a topic delete sooner";
     this.#notice("target-keeps", `target: ${kept.join("; ")}, because ${why}; ${remedy}`);
+  }
+
+  /** Reads the target's settings again: another instance may have had compaction paused at the last look. */
+  async #readSettings(): Promise<Partial<TopicSettings>> {
+    const topic = await this.#session.target.topic(this.#pair.to.name);
+    this.#settings = topic?.settings ?? this.#settings;
+    return this.#settings;
   }
 
   async #configure(settings: Partial<TopicSettings>): Promise<void> {

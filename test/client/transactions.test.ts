@@ -313,14 +313,7 @@ test("a mirror that dies right after an append repeats nothing", async () => {
       advanced: () => undefined,
       notice: () => undefined,
     }).run();
-  const { set } = Positions.prototype;
-  const dying = vi.spyOn(Positions.prototype, "set").mockImplementation(function (
-    this: Positions,
-    key,
-    value,
-  ) {
-    return key === "/skipped" ? Promise.reject(BOOM) : set.call(this, key, value);
-  });
+  const dying = vi.spyOn(Positions.prototype, "raise").mockRejectedValue(BOOM);
   await expect(mirror()).rejects.toBe(BOOM);
   dying.mockRestore();
   expect((await mirror()).size).toBe(0);
