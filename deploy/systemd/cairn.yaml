@@ -5,4 +5,6 @@ peers:
   n2: 10.0.0.2:8400
   n3: 10.0.0.3:8400
 certs-dir: /etc/cairn/certs
+# Keeps a node from starting empty without its disk. Mount a new disk, then run `cairn prepare /var/lib/cairn`.
+require-prepared: true
 metrics-addr: 127.0.0.1:9464

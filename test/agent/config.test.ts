@@ -54,6 +54,10 @@ test("a node that would bootstrap alone at each boot needs a prepared directory"
   expect(load({ bootstrap: true, "certs-dir": "c" }).requirePrepared).toBe(false);
 });
 
+test("the configuration for systemd needs a prepared directory", () => {
+  expect(load({ "config-file": "deploy/systemd/cairn.yaml" }).requirePrepared).toBe(true);
+});
+
 test("only a node that can have peers waits for an older cluster", () => {
   expect(load({ bootstrap: true }).bootstrapWaitMs).toBe(0);
   expect(load({ bootstrap: true, "certs-dir": "c" }).bootstrapWaitMs).toBe(800);
