@@ -27,6 +27,8 @@ interface Job {
   /** Failures in a row, and the polls until the next attempt. */
   failures: number;
   pollsLeft: number;
+  /** When a job that follows its topic starts again. */
+  renewAtMs: number;
 }
 
 export class Mirror {
@@ -133,7 +135,8 @@ export class Mirror {
       const job = this.#jobs.get(name);
       const [was, now] = [expected.get(name), to.get(name)?.id];
       const isChanged = job === undefined || shapeOf(job.topic) !== shapeOf(topic);
-      if (isChanged || (was !== undefined && was !== now) || --job.pollsLeft <= 0) {
+      const isReplaced = was !== undefined && was !== now;
+      if (isChanged || isReplaced || --job.pollsLeft <= 0 || Date.now() >= job.renewAtMs) {
         this.#start(session, topic, now);
       } else job.topic = topic;
     }
@@ -150,6 +153,7 @@ export class Mirror {
       isCancelled: false,
       failures: before?.failures ?? 0,
       pollsLeft: Number.POSITIVE_INFINITY,
+      renewAtMs: Number.POSITIVE_INFINITY,
     };
     this.#jobs.set(topic.name, job);
   }
@@ -162,6 +166,7 @@ export class Mirror {
       const copy = await session.slots.run(signal, () => TopicCopy.open(session, name));
       job.targetId = copy.targetId;
       await copy.catchUp(signal);
+      job.renewAtMs = copy.renewAtMs;
       job.failures = 0;
       this.#recovered(name, "the target has caught up");
       isFollowing = session.follow;

@@ -17,6 +17,7 @@ import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { batchesOf } from "./batches.ts";
 import { Bookmark } from "./bookmark.ts";
+import type { DeletionWatch } from "./deletions.ts";
 import type { Origins } from "./origins.ts";
 import type { Positions } from "./positions.ts";
 import type { Session } from "./session.ts";
@@ -30,6 +31,7 @@ export interface TopicPair {
   readonly from: TopicDescription;
   readonly to: TopicDescription;
   readonly origins: Origins;
+  readonly deletions: DeletionWatch;
 }
 
 export class PartitionCopy {
@@ -43,6 +45,8 @@ export class PartitionCopy {
   readonly #isCompacted: boolean;
   readonly #holdsRetries: boolean;
   #isOpen = false;
+  /** Whether this catch-up may pass gaps unchecked: the copy had no keys, or the user accepts stale ones. */
+  #mayMissDeletions = false;
   /** Set by `#open`. */
   #mark!: Bookmark;
 
@@ -66,7 +70,11 @@ export class PartitionCopy {
       if (!this.#isOpen) await this.#open(bounds);
       if (this.#mark.next < bounds.endOffset) await this.copy(false, signal);
       // The last offsets may have no records.
-      if (this.#mark.next < bounds.endOffset) await this.#mark.skipTo(bounds.endOffset, "empty");
+      if (this.#mark.next < bounds.endOffset) {
+        await this.#checkDeletions();
+        await this.#mark.skipTo(bounds.endOffset, "empty");
+      }
+      this.#mayMissDeletions = false;
     });
   }
 
@@ -117,6 +125,7 @@ export class PartitionCopy {
       this.#notice("producer-forgotten", `target: ${what}; ${how}`);
     }
     await this.#mark.begin();
+    this.#mayMissDeletions = next === base;
     this.#advanced(next, 0);
     this.#isOpen = true;
   }
@@ -198,6 +207,7 @@ export class PartitionCopy {
   async #copyBatch(records: readonly ReadRecord[]): Promise<void> {
     const [first, last, from] = [records[0], records.at(-1), this.#mark.next];
     if (first === undefined || last === undefined) return;
+    if (last.offset + 1 - from > records.length) await this.#checkDeletions();
     await this.#pair.origins.passOn();
     if (first.offset === this.#mark.base) {
       await this.#positions.set(`/first/${this.#hashOf(first)}`, first.offset);
@@ -228,8 +238,25 @@ export class PartitionCopy {
     if (!this.#isCompacted && !this.#holdsRetries && !this.#session.skipGaps) {
       throw new MirrorError("source", "gap", `${what}; to continue without them, add --skip-gaps`);
     }
+    await this.#checkDeletions();
     this.#notice("gap-skipped", `source: ${what}; continuing at ${start}`);
     await this.#mark.skipTo(start, "trimmed");
+  }
+
+  /** Rejects if the offsets without records that come next may hide a tombstone. */
+  async #checkDeletions(): Promise<void> {
+    const since = this.#pair.deletions.staleSince;
+    if (since === null || this.#mayMissDeletions) return;
+    await this.#checkSequence(this.#mark.sequence);
+    const why = `the copy was last complete at ${since.toISOString()}, longer ago than the topic's tombstoneMs`;
+    const what = `${why}, so partition ${this.#partition} may keep keys that were deleted since`;
+    if (!this.#session.skipGaps) {
+      const how =
+        "to copy the topic again, delete it at the target; to keep such keys, add --skip-gaps";
+      throw new MirrorError("source", "missed-deletions", `${what}; ${how}`);
+    }
+    this.#notice("missed-deletions", `source: ${what}`);
+    this.#mayMissDeletions = true;
   }
 
   async #storeLast(record: ReadRecord | undefined): Promise<void> {

@@ -2,6 +2,7 @@
 //
 //   cursor                  value
 //   TOPIC/into/CLUSTER      the id of the target's topic; CLUSTER is the id of the source
+//   TOPIC/ID/complete       the time up to which a compacted topic was copied, by the mirror's clock
 //   LOG                     the source offset at which the copy began
 //   LOG/skipped             how many source offsets since then have no sequence number
 //   LOG/after/SEQUENCE      the next source offset, once the target has so many records

@@ -5,6 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { CairnError, type Cursor, type TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../core/entries/topics.ts";
+import { DeletionWatch } from "./deletions.ts";
 import { Origins } from "./origins.ts";
 import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
 import { Positions, topicPrefix } from "./positions.ts";
@@ -16,7 +17,9 @@ const KEEP_ALL = { cleanup: "delete", retentionMs: null, retentionBytes: null } 
 
 export class TopicCopy {
   readonly #session: Session;
-  readonly #pair: TopicPair;
+  readonly #pair: Omit<TopicPair, "deletions">;
+  /** Set by `#prepare`. */
+  #deletions!: DeletionWatch;
   readonly #prefix: string;
   #partitions: readonly PartitionCopy[] = [];
   /** The settings of the target's topic. */
@@ -31,6 +34,7 @@ export class TopicCopy {
 
   static async open(session: Session, name: string): Promise<TopicCopy> {
     const { source, target } = session;
+    const describedMs = Date.now();
     const from = await source.call(async () => {
       const found = await source.topic(name);
       if (found === null) throw new CairnError("topic-deleted", "the topic was deleted");
@@ -50,7 +54,7 @@ export class TopicCopy {
         return mirrored(await client.describeTopic(name));
       }));
     const copy = new TopicCopy(session, from, to);
-    await copy.#prepare();
+    await copy.#prepare(describedMs);
     return copy;
   }
 
@@ -58,7 +62,11 @@ export class TopicCopy {
     return this.#pair.to.id;
   }
 
-  async #prepare(): Promise<void> {
+  get renewAtMs(): number {
+    return this.#deletions.renewAtMs;
+  }
+
+  async #prepare(describedMs: number): Promise<void> {
     const { target, sourceId, sourceIds } = this.#session;
     const { from, to, origins } = this.#pair;
     await origins.check();
@@ -77,7 +85,9 @@ export class TopicCopy {
     for (const log of logs) await log.delete(`/of/${sourceId}`);
     if (from.name !== DEFAULT_TOPIC) await this.#forgetReplaced(topic);
     if (to.partitions.length < logs.length) await this.#grow(logs.length);
-    this.#partitions = logs.map((log, n) => new PartitionCopy(this.#session, this.#pair, n, log));
+    this.#deletions = new DeletionWatch(topic, from, describedMs);
+    const pair = { ...this.#pair, deletions: this.#deletions };
+    this.#partitions = logs.map((log, n) => new PartitionCopy(this.#session, pair, n, log));
   }
 
   /**
@@ -141,6 +151,7 @@ export class TopicCopy {
       await this.#withoutCompaction(larger, () => this.#copyUpTo(from, signal));
     }
     if (from.name === DEFAULT_TOPIC) return;
+    await this.#deletions.completed();
     // Only now is it certain that the source is the right one.
     const safer = chooseSaferSettings(await this.#readSettings(), from.settings);
     await this.#configure({ ...from.settings, ...safer });

@@ -116,7 +116,7 @@ export function addMirror(root: Command): void {
     .option("--topics <LIST>", "topics to copy, such as orders,team-* [default]")
     .option("--name <NAME>", "name of this mirror [the source's cluster id]")
     .addOption(rare("--begin <OFFSET>", "first offset of a new mirror [the source's first]"))
-    .addOption(rare("--skip-gaps", "continue after records that the source has trimmed"))
+    .addOption(rare("--skip-gaps", "continue after records or tombstones that the source removed"))
     .option("--follow", "wait for new records until Ctrl-C")
     .option("--json", "print one JSON object at the end")
     .notes(`Records keep their timestamps, but get new offsets (docs/interfaces/mirror.md).

@@ -1,0 +1,106 @@
+// A mirror of a compacted topic that pauses for longer than tombstones stay. An aborted transaction
+// stands in for an expired tombstone: both leave offsets without records.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { beforeEach, expect, test, vi } from "vitest";
+import { useClusters } from "./real-clusters.ts";
+
+const { source, target, mirror, put, abort, copied } = await useClusters();
+const HOUR = 3_600_000;
+const PATIENCE = { timeout: 30_000 };
+
+let [tests, topic, shiftMs] = [0, "", 0];
+beforeEach(async () => {
+  [topic, shiftMs] = [`topic${++tests}`, 0];
+  const { now } = Date;
+  vi.spyOn(Date, "now").mockImplementation(() => now() + shiftMs);
+  await source.createTopic(topic, { settings: { cleanup: "compact", tombstoneMs: HOUR } });
+  await put(topic, "a");
+});
+
+const once = (options = {}) => mirror(topic, options).ended;
+
+async function timeCursor() {
+  const cursors = await target.listCursors(`mirror/dr/topic/${topic}/`);
+  return cursors.find(({ name }) => name.endsWith("/complete"));
+}
+
+async function putAfterGap(value: string): Promise<void> {
+  await abort(topic);
+  await put(topic, value);
+}
+
+test("a gap after a long stop ends the topic, until it is passed on request", async () => {
+  await once();
+  shiftMs += 2 * HOUR;
+  await putAfterGap("b");
+  const error = (await mirror(topic).errors).get(topic);
+  expect(error?.message).toMatch(/delete it at the target.*--skip-gaps \[missed-deletions]/);
+  expect([await once({ follow: true }), await copied(topic)]).toEqual(["missed-deletions", ["a"]]);
+  expect(await once({ skipGaps: true })).toBeUndefined();
+  await putAfterGap("c");
+  expect([await once(), await copied(topic)]).toEqual([undefined, ["a", "b", "c"]]);
+});
+
+test.each(["at the end", "at the start"])(
+  "a gap %s counts, and a new copy ends it",
+  async (where) => {
+    await once();
+    shiftMs += 2 * HOUR;
+    if (where === "at the end") await abort(topic);
+    else await put(topic, "b", "a").then(() => source.topic(topic).trim(2));
+    expect(await once()).toBe("missed-deletions");
+    await target.deleteTopic(topic);
+    expect([await once(), await copied(topic)]).toEqual([undefined, ["a"]]);
+  },
+);
+
+test("a short stop, or a long one without a new gap, is harmless", async () => {
+  await once();
+  shiftMs += 0.9 * HOUR;
+  await putAfterGap("b");
+  await abort(topic);
+  expect(await once()).toBeUndefined();
+  shiftMs += 2 * HOUR;
+  await put(topic, "c");
+  expect([await once(), await copied(topic)]).toEqual([undefined, ["a", "b", "c"]]);
+});
+
+test("a first copy, and one without a stored time, pass gaps", async () => {
+  await putAfterGap("b");
+  shiftMs += 2 * HOUR;
+  expect(await once()).toBeUndefined();
+  await target.deleteCursor((await timeCursor())?.name ?? "");
+  shiftMs += 2 * HOUR;
+  await putAfterGap("c");
+  expect([await once(), await copied(topic)]).toEqual([undefined, ["a", "b", "c"]]);
+});
+
+test("a running mirror renews the time of an idle topic, and writes nothing in between", async () => {
+  const written: string[] = [];
+  const running = mirror(topic, { follow: true }, (method, name) => {
+    if (method === "commitCursor") written.push(name);
+  });
+  for (let step = 0; step < 4; step++) {
+    const reachedMs = Date.now();
+    await vi.waitFor(async () => {
+      expect((await timeCursor())?.offset).toBeGreaterThan(reachedMs - HOUR / 4);
+    }, PATIENCE);
+    written.length = 0;
+    await sleep(200);
+    expect(written).toEqual([]);
+    shiftMs += HOUR / 2;
+  }
+  await running.stop();
+  await putAfterGap("b");
+  expect([await once(), running.notices]).toEqual([undefined, []]);
+});
+
+test("a topic forgets its time while it is not compacted", async () => {
+  await once();
+  await source.configureTopic(topic, { settings: { cleanup: "delete" } });
+  await once();
+  shiftMs += 2 * HOUR;
+  await putAfterGap("b");
+  expect(await once()).toBeUndefined();
+});
