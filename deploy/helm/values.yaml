@@ -22,8 +22,7 @@ settings: {}
 policy: ""
 
 certificates:
-  # helm: created with the first installation, and kept. It needs `helm install`, since `helm template`
-  #   cannot see the existing ones.
+  # helm: created with the first installation, and kept. `helm template` refuses it.
   # cert-manager: issued by `issuer`, which must sign nothing else: who has a certificate of it for the
   #   name `root` may do everything.
   # secret: `secretName` has ca.crt, tls.crt and tls.key, with the names that `helm template` shows for

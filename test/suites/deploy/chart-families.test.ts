@@ -1,14 +1,14 @@
 // The chart's pods as real agents, with addresses of only one family. They have no API server.
 
-import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
-import { useProgram } from "../e2e/program.ts";
+import { useFolder, useProgram } from "../e2e/program.ts";
 import { hasMachines, useNetwork } from "./machines.ts";
 import { StatefulSetPods } from "./pods.ts";
-import { deployFolder, fetchTool, run } from "./tools.ts";
+import { fetchTool, offlineChart, run } from "./tools.ts";
 
 useProgram();
+const chart = offlineChart(useFolder());
 const helm = fetchTool("apart", "kubernetes-helm=4", "helm");
 
 describe.skipIf(helm === null || !hasMachines).each(["fd00::", "10.0.0."])(
@@ -20,7 +20,7 @@ describe.skipIf(helm === null || !hasMachines).each(["fd00::", "10.0.0."])(
       timeout: 300_000,
     }, async () => {
       const values = "--set=kafka.enabled=true,settings.topics=orders:3";
-      const text = run(helm ?? "", ["template", "cairn", path.join(deployFolder, "helm"), values]);
+      const text = run(helm ?? "", ["template", "cairn", chart, values]);
       const objects = parseAllDocuments(text).flatMap((document) => document.toJS() ?? []);
       const get = (kind: string, name: string) =>
         objects.find((each) => each.kind.toLowerCase() === kind && each.metadata.name === name);

@@ -9,12 +9,20 @@ import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { Running, useFolder, useProgram } from "../e2e/program.ts";
 import { VARIANTS } from "./chart-values.ts";
 import { blocksOf } from "./page.ts";
-import { deployFolder, fetchTool, helmVersions, releasedChart, run } from "./tools.ts";
+import {
+  deployFolder,
+  fetchTool,
+  helmVersions,
+  offlineChart,
+  releasedChart,
+  run,
+} from "./tools.ts";
 
 const programs = fetchTool("conda");
 const chart = path.join(deployFolder, "helm");
 useProgram();
 const cwd = useFolder();
+const offline = offlineChart(cwd);
 
 describe.skipIf(programs === null)("on an API server", () => {
   const env = { HOME: cwd, PATH: `${programs}:${process.env["PATH"]}` };
@@ -80,6 +88,17 @@ describe.skipIf(programs === null)("on an API server", () => {
       expect(get("configmap cairn").data["cairn.yaml"]).not.toContain("backup");
     });
 
+    test("generates secrets in a new namespace, and in dry runs", () => {
+      const release = `cairn ${chart} --namespace new-${version} --set backups.to=none`;
+      const install = `${helm} install ${release} --create-namespace`;
+      expect(() => shell(`${install} --dry-run=client`)).toThrow("--dry-run=server");
+      for (const line of [
+        `${install} --dry-run=server`,
+        `${install} && ${helm} upgrade ${release} --dry-run=client`,
+      ])
+        expect(shell(line)).toContain("cairn-authority");
+    });
+
     test("upgrades the released chart, and keeps its secrets", ({ skip }) => {
       const released = releasedChart(shell("mktemp -d -p $PWD").trim()) ?? skip();
       enter(`upgrade-${version}`);
@@ -101,7 +120,7 @@ describe.skipIf(programs === null)("on an API server", () => {
       enter(`values-${version}`);
       for (const values of Object.values(VARIANTS)) {
         write("values.json", values);
-        const items = parseAllDocuments(shell(`${helm} template cairn ${chart} -f values.json`))
+        const items = parseAllDocuments(shell(`${helm} template cairn ${offline} -f values.json`))
           .flatMap((document) => document.toJS() ?? [])
           // This server lacks the kinds of cert-manager and the Prometheus operator.
           .filter(({ apiVersion }) => !/cert-manager|coreos/.test(apiVersion));

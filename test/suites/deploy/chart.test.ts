@@ -9,11 +9,12 @@ import { parseAllDocuments } from "yaml";
 import { loadAgentConfig } from "../../../src/agent/config/config.ts";
 import { useFolder } from "../e2e/program.ts";
 import { VARIANTS } from "./chart-values.ts";
-import { deployFolder, fetchTool, helmVersions, run } from "./tools.ts";
+import { deployFolder, fetchTool, helmVersions, offlineChart, run } from "./tools.ts";
 
-const chart = path.join(deployFolder, "helm");
+const original = path.join(deployFolder, "helm");
 const promtool = fetchTool("path", "prometheus", "promtool");
 const cwd = useFolder();
+const chart = offlineChart(cwd);
 
 test("the variants change every value", () => {
   const leavesOf = (value: unknown, name = ""): string[] =>
@@ -40,8 +41,16 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
   };
 
   test("passes helm lint", () => {
-    const linted = helm("lint", "--strict", chart);
+    const linted = helm("lint", "--strict", original);
     expect(linted).toContain("0 chart(s) failed");
+  });
+
+  test("generates no authority that the next rendering would replace", () => {
+    const render = (...flags: string[]) => helm("template", "cairn", original, ...flags);
+    expect(render).toThrow(/certificates.source: .*cert-manager or secret/);
+    expect(() => render("--is-upgrade")).toThrow("certificates.source");
+    const own = "--set=certificates.source=secret,certificates.secretName=a,gossip.keySecret=b";
+    expect(render(own)).toBe(render(own));
   });
 
   test.each(Object.entries(VARIANTS))(

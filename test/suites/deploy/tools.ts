@@ -1,7 +1,7 @@
 // The programs that the tests of deploy/ need, from scripts/ci-tools or the system.
 
 import { spawnSync } from "node:child_process";
-import { accessSync, constants } from "node:fs";
+import { accessSync, constants, cpSync } from "node:fs";
 import path from "node:path";
 
 import { repository } from "../e2e/program.ts";
@@ -55,6 +55,14 @@ export function helmVersions(): [version: number, program: string][] {
     const program = fetchTool("apart", `kubernetes-helm=${version}`, "helm");
     return program === null ? [] : [[version, program]];
   });
+}
+
+/** Copies the chart into `folder`, without the check that refuses to generate secrets under `helm template`. */
+export function offlineChart(folder: string): string {
+  const copy = path.join(folder, "offline-chart");
+  const filter = (file: string) => path.basename(file) !== "checks-lookup.yaml";
+  cpSync(path.join(deployFolder, "helm"), copy, { recursive: true, filter });
+  return copy;
 }
 
 /** Unpacks a released chart into `folder`. Null in a clone without history, unless CI requires it. */

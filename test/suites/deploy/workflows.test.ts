@@ -70,7 +70,10 @@ test.skipIf(programs === null)("a release names its repository and its image", (
     shell(steps.find((step) => step.name === name).run);
   }
   expect(shell("cat package.json")).toContain("git+https://git.example.com/a/b.git");
-  expect(shell("helm template a cairn-1.2.3.tgz")).toContain("images.example.com/a/cairn:1.2.3");
+  const values = "certificates.source=secret,certificates.secretName=a,gossip.keySecret=b";
+  expect(shell(`helm template a cairn-1.2.3.tgz --set ${values}`)).toContain(
+    "images.example.com/a/cairn:1.2.3",
+  );
 });
 
 /** Runs a step of the release with stand-ins for the programs that need a registry, and returns their calls. */
