@@ -3,7 +3,7 @@
 # Voters: 3 survive the loss of 1, 5 the loss of 2.
 replicas: 3
 
-# The name of the StatefulSet and its Service; RELEASE-cairn if empty. Never change it: it names the volumes.
+# The name of the StatefulSet and its Service; RELEASE-cairn if empty. It names the volumes, so `helm upgrade` refuses a change.
 fullnameOverride: ""
 
 image:

@@ -77,7 +77,7 @@
 {{- fail (printf "persistence.size: a StatefulSet cannot change it from %s. Enlarge the claims data-%s-N, run `kubectl --namespace %s delete statefulset %s --cascade=orphan`, and upgrade again" $size $name $.Release.Namespace $name) }}
 {{- end }}
 {{- if and $restore.from (gt (int .spec.replicas) 1) }}
-{{- fail "restore.from: the release has several pods. Restore under another name, which keeps the volumes of this one" }}
+{{- fail "restore.from: the release has several pods. Restore under another release name, which keeps the volumes of this one" }}
 {{- end }}
 {{- if and $restore.from (gt (int (.status).readyReplicas) 0) }}
 {{- fail "restore.from: the restore is done. Remove `restore` from the values, or a lost volume would bring the old backup back" }}
@@ -103,5 +103,12 @@
 {{- range .spec.template.spec.volumes }}{{ if eq .name "gossip-key" }}{{ $keys = .secret.secretName }}{{ end }}{{ end }}
 {{- if and (ne $keys (include "cairn.gossipSecret" $)) .spec.replicas (gt (int $.Values.replicas) (int .spec.replicas)) }}
 {{- fail (printf "replicas: this upgrade changes the keys of gossip. Upgrade with replicas=%d first, then add pods" (int .spec.replicas)) }}
+{{- end }}
+{{- else }}
+{{- /* Refuses a new name for the StatefulSet that the release has. */}}
+{{- range and .Release.IsUpgrade (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items | default list }}
+{{- if deepEqual .spec.selector.matchLabels (include "cairn.selector" $ | fromYaml) }}
+{{- fail (printf "fullnameOverride: the name %s would start an empty cluster on new volumes. Set it to %s" $name .metadata.name) }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -113,6 +113,18 @@ describe.skipIf(programs === null)("on an API server", () => {
       expect(get("secret cairn-client-root").data).toEqual(client);
     });
 
+    test("refuses an upgrade that would leave the volumes behind", () => {
+      enter(`rename-${version}`);
+      const apply = (release: string, name: string) =>
+        shell(`${helm} upgrade --install ${release} ${chart} \
+          --set backups.to=none,fullnameOverride=${name}`);
+      apply("a", "log");
+      apply("b", "other");
+      for (const name of ["new", ""]) expect(() => apply("a", name)).toThrow("Set it to log");
+      shell("kubectl delete statefulset log --cascade=orphan");
+      apply("a", "log");
+    });
+
     const write = (file: string, value: object) =>
       writeFileSync(path.join(cwd, file), JSON.stringify(value));
 
