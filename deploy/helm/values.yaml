@@ -68,8 +68,8 @@ kafka:
     protocol: ""
     # LoadBalancer, or ClusterIP behind a gateway that passes TLS through.
     serviceType: LoadBalancer
-    # Local lets the pods see the addresses of clients, if the load balancer keeps them. Cluster if empty.
-    externalTrafficPolicy: ""
+    # Local lets the pods see the addresses of clients, if the load balancer keeps them. Cluster hides them.
+    externalTrafficPolicy: Local
     # The networks that the load balancers admit, such as [192.0.2.0/24]. All if empty.
     sourceRanges: []
     # Of each Service. $(CAIRN_NODE_NAME) is replaced, for example for external-dns.

@@ -53,7 +53,7 @@ export const VARIANTS: Readonly<Record<string, object>> = {
       outside: {
         advertisedAddr: "$(CAIRN_NODE_NAME).example.org:9094",
         protocol: "SASL_SSL",
-        externalTrafficPolicy: "Local",
+        externalTrafficPolicy: "Cluster",
         sourceRanges: ["192.0.2.0/24", "2001:db8::/32"],
         annotations: { dns: "$(CAIRN_NODE_NAME).example.org", ttl: 60 },
       },

@@ -177,6 +177,7 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
           selector: { "statefulset.kubernetes.io/pod-name": pod },
           ports: [{ port: 9094 }],
           loadBalancerSourceRanges: ["192.0.2.0/24"],
+          externalTrafficPolicy: "Local",
         },
       })),
     );
