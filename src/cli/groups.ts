@@ -1,10 +1,17 @@
 // `cairn groups`: lists, describes, resets and deletes consumer groups.
 
-import type { GroupDescription, GroupPosition, TopicDescription } from "../client/client.ts";
+import type {
+  CairnClient,
+  GroupDescription,
+  GroupPosition,
+  TopicReadOptions,
+} from "../client/client.ts";
 import { CairnError } from "../client/errors.ts";
 import { ownerOf } from "../client/workers/retry-topics.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { nullIf } from "../mirror/side.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import type { ResetPlan } from "../terminal/effects/reset-plan.ts";
 import { applyReset, planReset } from "../terminal/effects/resets.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
@@ -60,33 +67,82 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
         const { code, message, facts } = error;
         throw new CairnError(code, `${message}; to create it, add --create`, { facts });
       });
+    const retries = place === "begin" ? [] : await findRetries(client, name, topic);
+    const isSwitch = place instanceof Date && partition === undefined;
+    const copies = isSwitch ? await planCopiedRetries(client, name, retries, place) : [];
+    for (const copy of copies)
+      printNote(
+        `${copy.topic} has mirrored retries; its reset to those not yet due ${copy.effect}`,
+      );
     await confirm(
       `Reset ${what}? It ${plan.effect}.`,
       `this sets ${what}, which ${plan.effect}`,
       flags,
     );
-    await applyReset(client, plan);
+    for (const each of [...copies, plan]) await applyReset(client, each);
     const described = await client.group(name).describe();
-    if (place !== "begin") await warnOfRetries(described, topic, place, client.iterateTopics());
+    warnOfRetries(described, retries, place);
     return described;
   });
   await printResult(flags, group, drawGroup(group, flags));
 }
 
-/** A mirror copies finished retries too, and a group without offsets there would repeat them all. */
-async function warnOfRetries(
-  { name, positions }: GroupDescription,
-  source: string,
-  place: Place,
-  topics: AsyncIterable<TopicDescription>,
-): Promise<void> {
-  for await (const { name: topic, partitions } of topics) {
+interface Retries {
+  readonly topic: string;
+  readonly delayMs: number;
+}
+
+/** Returns the group's retry topics for `source` that are not empty. */
+async function findRetries(client: CairnClient, group: string, source: string): Promise<Retries[]> {
+  const found: Retries[] = [];
+  for await (const { name: topic, partitions } of client.iterateTopics()) {
     const retries = parseRetryTopic(topic);
-    if (retries?.source !== source || retries.owner !== ownerOf(name)) continue;
+    if (retries?.source !== source || retries.owner !== ownerOf(group)) continue;
+    if (partitions.some(({ startOffset, endOffset }) => startOffset < endOffset))
+      found.push({ topic, delayMs: retries.delayMs });
+  }
+  return found;
+}
+
+/**
+ * Plans to skip the retries that were due before `time` in topics that a mirror has filled, because it
+ * copies finished retries too. An offset that the group has there only moves back.
+ */
+async function planCopiedRetries(
+  client: CairnClient,
+  group: string,
+  retries: readonly Retries[],
+  time: Date,
+): Promise<ResetPlan[]> {
+  const plans: ResetPlan[] = [];
+  for (const { topic, delayMs } of retries) {
+    // A worker's own retries have no `createdMs`.
+    const [first] = (await readRetries(client, topic, { limit: 1 })) ?? [];
+    if (first?.createdMs === undefined) continue;
+    const plan = await planReset(client, group, topic, new Date(+time - delayMs), undefined);
+    const isNeeded = plan.moves.some(({ from, to }) => from !== to);
+    if (isNeeded && plan.moves.every(({ from, to }) => from === null || to <= from))
+      plans.push(plan);
+  }
+  return plans;
+}
+
+/** Null if this client may not read the topic. */
+function readRetries(client: CairnClient, topic: string, options: TopicReadOptions) {
+  const records = client.topic(topic).read({ ...options, ifTrimmed: "earliest", ifHeld: "end" });
+  return Array.fromAsync(records).catch(nullIf("permission-denied"));
+}
+
+/** Warns of retry topics in which the group has no offsets, and so would repeat finished retries. */
+function warnOfRetries(
+  { positions }: GroupDescription,
+  retries: readonly Retries[],
+  place: Place,
+): void {
+  for (const { topic, delayMs } of retries) {
     if (positions.some((position) => position.topic === topic && position.offset !== null))
       continue;
-    if (partitions.every(({ startOffset, endOffset }) => startOffset === endOffset)) continue;
-    const to = place instanceof Date ? new Date(+place - retries.delayMs).toISOString() : "TIME";
+    const to = place instanceof Date ? new Date(+place - delayMs).toISOString() : "TIME";
     printNote(
       `warning: the group will run every retry in ${topic}, even finished ones; to skip those that were due, reset it with --topic ${topic} --to ${to}`,
     );

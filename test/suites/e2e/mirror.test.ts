@@ -5,6 +5,7 @@ import path from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { endOffsetOf } from "../../../src/cli/connect.ts";
 import { readProfile } from "../../../src/cli/profile.ts";
+import type { GroupDescription } from "../../../src/client/client.ts";
 import type { TlsProfile } from "../../../src/client/profile.ts";
 import { cairn, start, useFolder, useProgram } from "./program.ts";
 
@@ -60,22 +61,31 @@ test("a cluster is not mirrored to itself", async () => {
   expect(refused.stderr).toContain("the same cluster");
 });
 
-test("retries are marked as copies, and a reset at the target says how to skip finished ones", async () => {
-  const retries = "billing.retry-1m.orders";
+test("a reset at the target skips the copied retries that were due, and no others", async () => {
+  const retries = "billing.retry-1ms.orders";
   const run = (cwd: string, line: string, input = "") => cairn(line.split(" "), { cwd, input });
   for (const topic of [retries, "orders"]) await run(folders.source, `topics create ${topic}`);
-  await run(folders.source, `produce --topic ${retries}`, "a\n");
-  expect(await cairn([...flags, "--topics", `${retries},orders`])).toMatchObject({ code: 0 });
-  const copied = await run(folders.target, `consume --json --topic ${retries}`);
-  expect(JSON.parse(copied.stdout).createdMs).toBeGreaterThan(0);
+  const copyRetry = async () => {
+    await run(folders.source, `produce --topic ${retries}`, "a\n");
+    expect(await cairn([...flags, "--topics", `${retries},orders`])).toMatchObject({ code: 0 });
+    return new Date().toISOString();
+  };
+  const [between, after] = [await copyRetry(), await copyRetry()];
+  const reset = async (cwd: string, to: string) => {
+    const line = `groups reset billing --create --yes --json --topic orders --to ${to}`;
+    const { stdout, stderr } = await run(cwd, line);
+    const { positions } = JSON.parse(stdout) as GroupDescription;
+    return { offset: positions.find(({ topic }) => topic === retries)?.offset, stderr };
+  };
+  expect(await reset(folders.target, after)).toMatchObject({ offset: 2 });
+  const corrected = await reset(folders.target, between);
+  expect(corrected).toEqual({
+    offset: 1,
+    stderr: expect.stringContaining("keeps 1 waiting retry"),
+  });
+  expect(await reset(folders.target, after)).toMatchObject({ offset: 1 });
 
-  const reset = (rest: string) =>
-    run(folders.target, `groups reset billing --create --yes ${rest}`);
-  const first = "--topic orders --to 2020-01-01T00:05:00Z";
-  const second = `--topic ${retries} --to 2020-01-01T00:04:00.000Z`;
-  expect((await reset(first)).stderr).toContain(second);
-  expect(await reset(second)).toMatchObject({ code: 0 });
-  const { stderr } = await reset(first);
-  expect(stderr).not.toContain(second);
-  expect(stderr).toContain("keeps 1 waiting retry");
-});
+  const own = await reset(folders.source, "2020-01-01T00:05:00Z");
+  const hint = `--topic ${retries} --to 2020-01-01T00:04:59.999Z`;
+  expect(own).toEqual({ offset: undefined, stderr: expect.stringContaining(hint) });
+}, 120_000);
