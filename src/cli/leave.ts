@@ -2,14 +2,17 @@
 // the cluster, then leaves gossip. A failed member is removed only after gossip has accepted that
 // it is gone. Gossip alone never removes a member, because any gossip node could send that message.
 
+import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
+import { predictVoterLoss } from "./voter-checks.ts";
 
 /** Removes a member, then makes it leave gossip and stop. */
-export async function runLeave(name: string, flags: OutputFlags): Promise<void> {
+export async function runLeave(name: string, flags: OutputFlags & ConfirmFlags): Promise<void> {
   const target = findTarget(flags);
+  if (flags.yes !== true) await warnAndAsk(await predictVoterLoss(target, name), flags);
   const address = await withClient(target, {}, async (client) => {
     const { members } = await client.status();
     const member = members.find((each) => each.name === name);

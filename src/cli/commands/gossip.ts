@@ -11,6 +11,7 @@ export function addLeave(root: Command): void {
       .description(
         "Remove a running member that gossips, announce that it left, and stop its node.",
       )
+      .option("--yes", "do not ask if fewer than three voters stay")
       .option("--json", "print one JSON object"),
   )
     .notes("Example:\n  cairn leave n4")

@@ -1,4 +1,4 @@
-// `cairn admin` refuses or asks before a change of the voters that would stop clients later.
+// `cairn admin` and `cairn leave` refuse or ask before a change of the voters that would stop clients later.
 
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
@@ -41,6 +41,11 @@ test("a voter needs the Kafka listeners of the others, and the third one goes on
 
   await expectEnd("remove n2", 64, "stops if n0 or n1 fails");
   await expectEnd("demote n2", 64, "confirm with --yes");
+  const left = await cairn(`leave n2 --certs-dir certs --addr ${addressAt(0)}`.split(" "), { cwd });
+  expect([left.code, left.stderr]).toEqual([
+    64,
+    expect.stringContaining("stops if n0 or n1 fails"),
+  ]);
   await stopThird();
   await expectEnd("remove n2", 0);
   await expectEnd("demote n1 --yes", 0);
