@@ -104,12 +104,16 @@ function unnamedListener(settings: GivenSettings, node: Node): ListenerConfig[] 
     host: isUnspecified(listen.host) ? node.host : listen.host,
   };
   const advertised = addressOf(reached, "kafka-advertised-addr", settings);
-  const hasTls = !(settings.values.kafkaPlaintext ?? !node.hasTls);
+  const { kafkaPlaintext, allowEveryone } = settings.values;
+  const hasTls = !(kafkaPlaintext ?? !node.hasTls);
   if (hasTls && !node.hasTls) settings.refuse("kafka-plaintext", "is off, so set certs-dir");
   if (!hasTls && !isLoopback(listen.host)) {
     const instead = `${LISTENERS} PLAINTEXT://${bracketed(listen.host)}:${listen.port}`;
     const remedy = `give the node certificates and turn plaintext off, or use ${instead} instead`;
     settings.refuse("kafka-addr", `any address but loopback needs TLS: ${remedy}`);
+  } else if (!hasTls && !node.hasUsers && !kafkaPlaintext && !allowEveryone) {
+    const remedy = "set certs-dir or kafka-users-file, or accept that with kafka-plaintext";
+    settings.refuse("kafka-addr", `every local process would be root: ${remedy}`);
   }
   const subject = hasTls || node.hasUsers ? null : "root";
   const hasSasl = node.hasUsers || (hasTls && settings.values.passwordLogin);

@@ -18,10 +18,17 @@ const kafkaOf = (flags: object) =>
   loadAgentConfig({ "node-name": "n1", "kafka-addr": "127.0.0.1:9092", ...flags }, {}).kafka;
 
 test("a node with certificates uses TLS, on loopback too", () => {
-  expect(kafkaOf({})?.listeners).toMatchObject([{ hasTls: false, subject: "root" }]);
   expect(kafkaOf({ "certs-dir": "certs" })?.listeners).toMatchObject([
     { hasTls: true, trustsCertificate: true, subject: null },
   ]);
+});
+
+test("without certificates or users, all are root only on request", () => {
+  expect(() => kafkaOf({})).toThrow(/kafka-addr: .*certs-dir.*kafka-plaintext/);
+  for (const setting of ["kafka-plaintext", "allow-everyone"])
+    expect(kafkaOf({ [setting]: true })?.listeners).toMatchObject([
+      { hasTls: false, subject: "root" },
+    ]);
 });
 
 test("with users and without TLS, a client must log in", () => {
@@ -57,7 +64,7 @@ test("listeners are written as for Kafka, and advertise the node's host by defau
   };
   const rest = "PLAINTEXT_HOST://localhost:29092,PLAINTEXT://[::1]:9094";
   expect(namedOf(flags)?.advertised).toBe(`INSIDE://${hostname()}:9092,${rest}`);
-  expect(kafkaOf({ ...flags, "bind-addr": "10.0.0.1" })?.advertised).toBe(
+  expect(kafkaOf({ ...flags, "bind-addr": "10.0.0.1", "kafka-plaintext": true })?.advertised).toBe(
     `127.0.0.1:9092,INSIDE://10.0.0.1:9092,${rest}`,
   );
 });

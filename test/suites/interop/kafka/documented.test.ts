@@ -74,7 +74,7 @@ test("an agent without the listener does not load it, and keeps Kafka's configur
     await agent.says(/became-leader/);
     return agent;
   };
-  const first = await run("--kafka-addr", address);
+  const first = await run("--kafka-addr", address, "--kafka-plaintext");
   const client = new RawClient(address);
   const configs = [{ name: "message.timestamp.type", value: "LogAppendTime" }];
   const topics = [{ name: "t", numPartitions: 1, replicationFactor: 1, configs }];
@@ -100,7 +100,7 @@ test("an agent without the listener does not load it, and keeps Kafka's configur
     false,
   ]);
 
-  const third = await run("--kafka-addr", address);
+  const third = await run("--kafka-addr", address, "--kafka-plaintext");
   const resources = [
     { resourceType: 2, resourceName: "t", configurationKeys: configs.map(({ name }) => name) },
   ];
