@@ -214,6 +214,37 @@ describe("a backup", () => {
     await expect(take()).rejects.toThrow("but n1 only up to 5");
   });
 
+  test.each([6, 24, 150])(
+    "every %i hours stays whole until the next, under a rule that expires objects",
+    async (hours) => {
+      const lifetimeMs = 240 * HOUR_MS;
+      store.lifetimeMs = lifetimeMs;
+      log.append(40);
+      const endMs = store.nowMs + 3 * lifetimeMs;
+      while (store.nowMs < endMs) {
+        log.append(1);
+        await take();
+        store.nowMs += hours * HOUR_MS;
+        for (const [key, { writtenMs }] of store.objects)
+          if (store.nowMs >= writtenMs + lifetimeMs) store.objects.delete(key);
+        await expectWhole();
+      }
+      // A renewal reuses the files of the last day, so the next may follow after four days.
+      const first = segments()[0]?.split("-")[0] ?? "";
+      expect(segments().filter((key) => key.startsWith(first)).length).toBeLessThanOrEqual(8);
+    },
+  );
+
+  test("continues an interrupted one only while its files are far from their expiry", async () => {
+    store.lifetimeMs = 240 * HOUR_MS;
+    log.append(40);
+    const { key, backup } = await take();
+    store.nowMs += 200 * HOUR_MS;
+    await store.put(UNFINISHED_KEY, store.objects.get(key)?.bytes ?? new Uint8Array(0));
+    store.objects.delete(key);
+    expect((await take()).files).toBe(backup.files.length);
+  });
+
   test("writes files again that were deleted from the bucket", async () => {
     log.append(40);
     await take();

@@ -9,6 +9,8 @@ export class MemoryStore implements ObjectStore {
   readonly objects = new Map<string, { readonly bytes: Uint8Array; readonly writtenMs: number }>();
   readonly puts: string[] = [];
   nowMs = Date.parse("2026-01-31T12:00:00Z");
+  /** The age at which a lifecycle rule is said to delete objects. */
+  lifetimeMs: number | null = null;
   /** Called before each operation; may throw. */
   before: (operation: string, key: string) => void | Promise<void> = () => undefined;
 
@@ -39,6 +41,12 @@ export class MemoryStore implements ObjectStore {
         return { key, bytes: bytes.length, writtenMs };
       });
     return { objects, next: objects[PAGE - 1]?.key ?? null };
+  }
+
+  async expiryOf(key: string): Promise<number | null> {
+    const found = this.objects.get(key);
+    if (found === undefined || this.lifetimeMs === null) return null;
+    return found.writtenMs + this.lifetimeMs;
   }
 
   async remove(key: string): Promise<void> {

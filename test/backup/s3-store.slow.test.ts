@@ -6,6 +6,7 @@ import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openS3, type UploadSettings } from "../../src/adapters/object-store/open.ts";
 import { S3Store } from "../../src/adapters/object-store/s3-store.ts";
+import { Subfolder } from "../../src/adapters/object-store/subfolder.ts";
 import { openBackupPath } from "../../src/backup/bucket/open.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { BUCKET, refuse, serveS3 } from "./s3-server.ts";
@@ -22,6 +23,19 @@ function bucketAt(endpoint: string, credentialsDir: string | null = null) {
   const place = { address: BUCKET, named: "--to", endpoint, keyFile: null, credentialsDir };
   return openBackupPath(place, { signal, failed: () => undefined }).then(({ first }) => first);
 }
+
+test("an object's expiry is that of a rule for current versions", async () => {
+  const s3 = await serveS3();
+  const { store } = await bucketAt(s3.endpoint);
+  const folder = new Subfolder(store, "files");
+  await folder.put("a", Buffer.from("x"));
+  expect(await folder.expiryOf("a")).toBeNull();
+  s3.rule = {};
+  expect(await folder.expiryOf("a")).toBe(Date.UTC(2100, 0));
+  expect(await folder.expiryOf("missing")).toBeNull();
+  s3.rule = { xml: "<NoncurrentVersionExpiration></NoncurrentVersionExpiration>" };
+  expect(await folder.expiryOf("a")).toBeNull();
+});
 
 test("a listing follows its tokens, also after an empty page", async () => {
   const s3 = await serveS3();

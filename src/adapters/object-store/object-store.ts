@@ -33,6 +33,8 @@ export interface ObjectStore {
   put(key: string, bytes: Uint8Array, isNew?: boolean): Promise<boolean>;
   /** One page of objects, in any order. `token` is null for the first. */
   list(prefix: string, token: string | null): Promise<ObjectPage>;
+  /** When a lifecycle rule will delete an object, in ms. Null if none will, or the store does not say. */
+  expiryOf(key: string): Promise<number | null>;
   /** Deletes an object, if it exists. */
   remove(key: string): Promise<void>;
 }
@@ -160,6 +162,10 @@ export class RetryingStore implements ObjectStore {
 
   list(prefix: string, token: string | null): Promise<ObjectPage> {
     return this.#retry(() => this.#store.list(prefix, token));
+  }
+
+  expiryOf(key: string): Promise<number | null> {
+    return this.#retry(() => this.#store.expiryOf(key));
   }
 
   remove(key: string): Promise<void> {

@@ -186,6 +186,19 @@ export class S3Store implements ObjectStore, RangeStore {
     throw new StoreError(`${this.name}: ${what}: let it expire only old versions`, false);
   }
 
+  async expiryOf(key: string): Promise<number | null> {
+    const command = new this.#sdk.HeadObjectCommand(this.#at(key));
+    try {
+      const expiry = await this.#request(undefined, async (own) =>
+        this.#findExpiry(await this.#client.send(command, { abortSignal: own.signal }), own),
+      );
+      return Date.parse(/expiry-date="(.*?)"/.exec(expiry ?? "")?.[1] ?? "") || null;
+    } catch (error) {
+      if (isTemporary(error)) throw this.#described(`reading ${key}`, error);
+      return null;
+    }
+  }
+
   /**
    * Returns the lifecycle rule and date by which the bucket will delete an object, or null. It reads
    * them from the response, which needs no extra permission. Servers other than Amazon's also report

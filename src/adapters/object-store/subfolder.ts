@@ -28,6 +28,10 @@ export class Subfolder implements ObjectStore {
     return { objects: objects.map((each) => ({ ...each, key: each.key.slice(length) })), next };
   }
 
+  expiryOf(key: string): Promise<number | null> {
+    return this.#store.expiryOf(this.#prefix + key);
+  }
+
   remove(key: string): Promise<void> {
     return this.#store.remove(this.#prefix + key);
   }

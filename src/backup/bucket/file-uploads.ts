@@ -31,6 +31,18 @@ export class FileUploads {
     return this.#stored.get(object)?.bytes === bytes;
   }
 
+  /**
+   * Whether the oldest of these files has had half of the time that a lifecycle rule gives it. Uploading
+   * all anew from then on keeps the newest backup whole, at any interval below the rule's.
+   */
+  async expireSoon(files: readonly UploadedFile[]): Promise<boolean> {
+    const stored = files.flatMap(({ object }) => this.#stored.get(object) ?? []);
+    const [oldest] = stored.sort((a, b) => a.writtenMs - b.writtenMs);
+    if (oldest === undefined || this.#now() - oldest.writtenMs < BACKUP_MS_MAX) return false;
+    const expiryMs = await this.#bucket.store.expiryOf(oldest.key);
+    return expiryMs !== null && this.#now() >= (oldest.writtenMs + expiryMs) / 2;
+  }
+
   /** Notes a file of the newest backup. */
   keep({ object }: UploadedFile): void {
     this.#kept.add(object);

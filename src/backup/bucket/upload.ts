@@ -178,18 +178,20 @@ class BackupRun {
       const remedy = "give the file with the keys, or choose another path";
       throw new Failure(`${bucket.name}: ${what}: ${remedy}`, "bad-input");
     }
-    this.#files = this.#usable(complete);
+    const isExpiring = await this.#uploads.expireSoon(complete?.files ?? []);
+    this.#files = isExpiring ? [] : this.#usable(complete);
     this.#noted = this.#files.length;
     // A machine that is often off may need many days for one backup.
     const interruptedMs = Date.parse(unfinished?.time ?? "");
     const isCurrent =
       now() - interruptedMs < BACKUP_MS_MAX / 2 || interruptedMs > (newest?.timeMs ?? 0);
     const further = isCurrent ? this.#usable(unfinished) : [];
-    if (lastIndexOf(further) > lastIndexOf(this.#files))
+    const isFurther = lastIndexOf(further) > lastIndexOf(this.#files);
+    if (isFurther && !(await this.#uploads.expireSoon(further)))
       [this.#files, this.#noted, this.#begunMs] = [further, 0, interruptedMs];
     this.#lastIndexMin = lastIndexOf(this.#files);
     for (const file of complete?.files ?? []) {
-      this.#uploads.keep(file);
+      if (!isExpiring) this.#uploads.keep(file);
       if (file.isFull) this.#ends.add(file.end.index);
       else this.#tailEnds.push(lastIndexOf([file]));
     }
