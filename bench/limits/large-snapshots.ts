@@ -82,8 +82,10 @@ async function catchesUp(members: Members, client: CairnClient, bytes: number): 
   for (const name of present) members.start(name);
   const trimmed = new Set<string>();
   await until("a trim", async () => {
-    const { name, disk } = await client.status();
-    if (disk !== null && disk.storeBytes < (FILLER_MIB / 2) * 2 ** 20) trimmed.add(name);
+    const { name, state, disk } = await client.status();
+    // A member that is still opening its log reports no bytes.
+    if (state !== "serving" || disk === null) return false;
+    if (disk.storeBytes < (FILLER_MIB / 2) * 2 ** 20) trimmed.add(name);
     return trimmed.size === present.length;
   });
   const findTerm = async () => {
