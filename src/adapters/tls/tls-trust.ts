@@ -4,8 +4,8 @@
 
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { commonNameIn, readCertificates } from "../../client/connection/pem-certificates.ts";
+import { readRevoked } from "../../client/connection/revocations.ts";
 import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
-import { readRevoked } from "./revocations.ts";
 
 /** OpenSSL's errors for a certificate of an unknown authority. */
 const OTHER_AUTHORITY: ReadonlySet<string> = new Set([

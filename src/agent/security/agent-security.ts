@@ -1,8 +1,8 @@
 // An agent's certificates, for clients and for peers, and its access rules. They are checked at the
 // start, and reloaded when their files change.
 
-import { readRevoked } from "../../adapters/tls/revocations.ts";
 import { readCertificates } from "../../client/connection/pem-certificates.ts";
+import { readRevoked } from "../../client/connection/revocations.ts";
 import type { Authorizer } from "../../core/ports/authorizer.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";

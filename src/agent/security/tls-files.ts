@@ -3,13 +3,13 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
-import { readRevoked, writeRevoked } from "../../adapters/tls/revocations.ts";
 import {
   DAMAGED,
   findPemParts,
   readCertificates,
   writeCertificates,
 } from "../../client/connection/pem-certificates.ts";
+import { readRevoked, writeRevoked } from "../../client/connection/revocations.ts";
 import { peerIdentity } from "../../core/entries/cluster-members.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readBytes } from "../../terminal/text-file.ts";

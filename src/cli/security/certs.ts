@@ -5,7 +5,6 @@ import type { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import path from "node:path";
-import { readRevoked } from "../../adapters/tls/revocations.ts";
 import {
   type Expiry,
   expiryOf,
@@ -20,6 +19,7 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { commonNameIn, readCertificates } from "../../client/connection/pem-certificates.ts";
+import { readRevoked } from "../../client/connection/revocations.ts";
 import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
 import { PEER_SUFFIX } from "../../core/entries/cluster-members.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";

@@ -3,7 +3,6 @@
 import type { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
-import { readRevoked, writeRevoked } from "../../adapters/tls/revocations.ts";
 import {
   AUTHORITY_BASE,
   certificateFiles,
@@ -12,6 +11,7 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { commonNameIn } from "../../client/connection/pem-certificates.ts";
+import { readRevoked, writeRevoked } from "../../client/connection/revocations.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { readBytes } from "../../terminal/text-file.ts";

@@ -27,6 +27,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     /certificate has expired|CERT_HAS_EXPIRED/,
     "its certificate has expired: renew it with `cairn init --renew`, or `cairn certs node NAME --renew`",
   ],
+  [
+    /certificate is revoked/,
+    "its certificate is revoked in our ca.pem: renew it, and install the new one",
+  ],
   [/certificate is not yet valid/, "its certificate is not valid yet: is the clock right?"],
   [
     /SSL routines|wrong version number|no application protocol/,

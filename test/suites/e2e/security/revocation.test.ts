@@ -51,7 +51,7 @@ test("a revoked client is cut off and refused, and its renewed certificate works
   for (const { child } of [thief, owner]) child.kill("SIGKILL");
 }, 180_000);
 
-test("a revoked member is refused by its peers until it is renewed", async () => {
+test("a revoked member is refused by its peers and by clients until it is renewed", async () => {
   expect(await certsCommand("revoke", "n3")).toMatchObject({ code: 0 });
   expect((await certsCommand("show")).stdout).toMatch(/n3\.pem .*: revoked\n/);
   // Its open links end, and new ones are refused in both directions.
@@ -63,6 +63,9 @@ test("a revoked member is refused by its peers until it is renewed", async () =>
     await expect.poll(() => logOf("n1") + logOf("n2"), PATIENT).toMatch(line);
   const two = await cairn(["produce", ...as(root, ["n1", "n2"])], { input: "by two\n" });
   expect(two).toMatchObject({ code: 0 });
+  const { code, stderr } = await cairn(["consume", ...as(root, ["n3"])]);
+  expect(code).not.toBe(0);
+  expect(stderr).toContain("its certificate is revoked in our ca.pem");
 
   expect(await certsCommand("node", "n3", "--renew")).toMatchObject({ code: 0 });
   // A repeated command does not take the renewed certificate.

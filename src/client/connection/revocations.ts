@@ -4,8 +4,12 @@
 // CA.
 
 /** Returns the serial numbers, in upper case as Node.js has them. Throws if a line is damaged. */
-export function readRevoked(ca: Buffer | string): ReadonlySet<string> {
-  const lines = [...ca.toString().matchAll(/^\s*# revoked\b(.*)$/gm)];
+export function readRevoked(ca: Uint8Array | string): ReadonlySet<string> {
+  const lines = [
+    ...Buffer.from(ca)
+      .toString()
+      .matchAll(/^\s*# revoked\b(.*)$/gm),
+  ];
   return new Set(
     lines.map(([line, rest = ""]) => {
       const serial = /^ ((?:[0-9A-F]{2})+)(?: |$)/.exec(rest.toUpperCase())?.[1];
