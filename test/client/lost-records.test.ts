@@ -124,6 +124,16 @@ test("a reader learns that it begins beyond the end of the log, and may wait the
   expect(bounds).toMatchObject([{ startOffset: 0, endOffset: 2 }]);
 });
 
+test("a follower that begins beyond the end fails, instead of skipping records", async () => {
+  await servers.start("n1");
+  const client = servers.client();
+  await appendEach(client, ["a", "b"]);
+  await client.createTopic("named");
+  const options = { from: 3, follow: true };
+  for (const read of [client.read(options), client.topic("named").read(options)])
+    await expect(read.next()).rejects.toMatchObject({ code: "offset-out-of-range" });
+});
+
 test("a reader of a log that became shorter gets an error instead of waiting", async () => {
   const server = await servers.start("n1");
   const client = servers.client();
