@@ -1,6 +1,7 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
 import type { Group as ListedGroup } from "../../api/proto/generated/messages.ts";
+import { parseRetryTopic } from "../../core/base/dead-letters.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { stopperOf } from "../abort-signals.ts";
 import {
@@ -160,6 +161,9 @@ export class ConsumerGroup {
     if (names.some((name) => name === deadLetter)) {
       throw wrong("work: deadLetter", "a topic that the worker does not read", deadLetter);
     }
+    // Its letters would be retried for ever.
+    if (deadLetter !== undefined && parseRetryTopic(deadLetter) !== null)
+      throw wrong("work: deadLetter", "a topic that is no retry topic", deadLetter);
     const { recordsMax, ...terms } = termsOf("work", group, names, options);
     const calls = new RemoteGroup(this.#client, group, "work", options);
     const clock = memberClock(this.#client.time);

@@ -3,6 +3,7 @@
 
 import { unlessAborted } from "../abort-signals.ts";
 import { count, maybeCount, maybeText, wrong } from "../arguments.ts";
+import { TIMER_MS_MAX } from "../client-time.ts";
 import { limited } from "../options.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { GroupMember } from "./group-member.ts";
@@ -22,8 +23,8 @@ export interface ConsumeOptions {
   readonly sessionTimeoutMs?: number | undefined;
   /**
    * How long the program may go on with a batch once another process waits for a partition of this
-   * one. After that it owns no partitions until it asks for the next batch. Default 300,000. If it
-   * is shorter than `sessionTimeoutMs`, it is also the session timeout.
+   * one. After that it owns no partitions until it asks for the next batch. Default 300,000, or
+   * a longer `batchTimeoutMs`. If it is shorter than `sessionTimeoutMs`, it is also the session timeout.
    */
   readonly rebalanceTimeoutMs?: number | undefined;
   /**
@@ -72,7 +73,9 @@ export function termsOf(
   const countOf = (name: keyof ConsumeOptions) => maybeCount(`${call}: ${name}`, options[name]);
   const atLeast = (name: keyof ConsumeOptions, least: number, usual: number) =>
     limited(`${call}: ${name}`, countOf(name) ?? usual, least, Infinity);
-  const rebalanceTimeoutMs = atLeast("rebalanceTimeoutMs", TIMEOUT_MS_MIN, 300_000);
+  // A handover waits for a call that is still within its timeout.
+  const longestMs = Math.max(300_000, Math.min(countOf("batchTimeoutMs") ?? 0, TIMER_MS_MAX));
+  const rebalanceTimeoutMs = atLeast("rebalanceTimeoutMs", TIMEOUT_MS_MIN, longestMs);
   return {
     group,
     topics,

@@ -2,7 +2,6 @@
 // releases accepted all of them, so the worker only warns.
 
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
-import { parseRetryTopic } from "../../core/base/dead-letters.ts";
 import type { MemberTerms } from "../groups/group-session.ts";
 import { emitProcessWarning } from "../process-warning.ts";
 import type { WorkPolicy } from "./worker-options.ts";
@@ -25,8 +24,6 @@ export function* conflictsOf(
   const letters = topics.find(({ name }) => name === deadLetter);
   if (letters === undefined) return;
   const configure = `run: cairn topics configure ${letters.name}`;
-  if (parseRetryTopic(letters.name) !== null)
-    yield `deadLetter names the retry topic ${letters.name}, so dead letters may be retried for ever`;
   if (sources.some((source) => retentionMsOf(source) > retentionMsOf(letters)))
     yield `the deadLetter topic deletes records sooner than the topic that they come from; ${configure} --retention unlimited`;
 }

@@ -32,8 +32,8 @@ test("a harmful pair warns at the start, and no other does", () =>
       ["jobs", { retryDelaysMs: [2000] }, "has no deadLetter"],
       ["compacted", LATER, "old value after its new one"],
       ["jobs", { deadLetter: "brief" }, "deletes records sooner"],
-      ["jobs", { deadLetter: "g.retry-1s.jobs" }, "retried for ever"],
-      ["jobs", { batchTimeoutMs: 600_000 }, "raise rebalanceTimeoutMs"],
+      ["jobs", { batchTimeoutMs: 600_000 }],
+      ["jobs", { batchTimeoutMs: 9000, rebalanceTimeoutMs: 8000 }, "raise rebalanceTimeoutMs"],
     ];
     for (const [nth, [topic, options, ...texts]] of pairs.entries()) {
       await client
@@ -41,6 +41,8 @@ test("a harmful pair warns at the start, and no other does", () =>
         .work(topic, fail, { ...options, signal: AbortSignal.timeout(200) });
       expect(warned.splice(0)).toEqual(texts.map((text) => expect.stringContaining(text)));
     }
+    const circular = { deadLetter: "g.retry-1s.jobs", signal: AbortSignal.timeout(200) };
+    await expect(client.group("g").work("jobs", fail, circular)).rejects.toThrow("no retry topic");
   }));
 
 test("a worker with topics to create waits for a cluster that is out of reach", () =>
