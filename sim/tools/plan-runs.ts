@@ -1,7 +1,7 @@
 // `runPlan` and `runPlanAsync` as the library exports them. A batch of `npm run sim` checks that its
 // runs prove something. A user's test has no batch, so these functions check each run.
 
-import { warnOfUnknown } from "../../src/client/options.ts";
+import { refuseUnknown } from "../../src/client/options.ts";
 import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { whyEmpty } from "../checks/non-vacuity.ts";
 import type { DigestTape } from "../observe/digest-tape.ts";
@@ -60,7 +60,7 @@ class Proof extends BegunFaults {
         "runPlan: pass a list of observers first, as in runPlan(plan, [], { machine })",
       );
     if (own?.constructor === Object)
-      warnOfUnknown("runPlan", own, ["machine", "invariant", "property", "values"]);
+      refuseUnknown("runPlan", own, ["machine", "invariant", "property", "values"]);
     this.#plan = plan;
     this.#own = own;
   }

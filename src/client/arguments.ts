@@ -19,7 +19,7 @@ import { TIMER_MS_MAX } from "./client-time.ts";
 import type { Credentials, CredentialsSource } from "./connection/credentials.ts";
 import { CairnError } from "./errors.ts";
 import type { GossipQuery } from "./gossip-events.ts";
-import { warnOfIgnored, warnOfUnknown } from "./options.ts";
+import { refuseUnknown } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
 import { withTraceHeaders } from "./record-traces.ts";
 
@@ -76,7 +76,7 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
       if (listed !== undefined) plain.headers = listed;
       all[at] = plain;
     }
-    warnOfUnknownFields(record);
+    refuseUnknownFields(call, record);
   }
   return withTraceHeaders(all);
 }
@@ -84,12 +84,13 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
 const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs"];
 
 /** A record that was read may be appended as it is, so one with an offset may have any field. */
-function warnOfUnknownFields(record: object): void {
+function refuseUnknownFields(call: string, record: object): void {
   for (const name in record) {
     if (name === "value" || RECORD_FIELDS.includes(name)) continue;
     if ("offset" in record) return;
-    if (record[name as never] !== undefined)
-      warnOfIgnored(`a record has no field "${name}" (it has ${RECORD_FIELDS.join(", ")})`);
+    if (record[name as never] === undefined) continue;
+    const what = `a record has no field "${name}" (it has ${RECORD_FIELDS.join(", ")})`;
+    throw new CairnError("malformed", `${call}: ${what}`);
   }
 }
 
@@ -206,7 +207,7 @@ export function callOptions<Options extends { readonly signal?: AbortSignal }>(
 ): Options {
   const given: Options = options ?? {};
   if (typeof given !== "object") throw wrong(call, "options", options);
-  warnOfUnknown(call, given, known);
+  refuseUnknown(call, given, known);
   const signal = given.signal ?? undefined;
   if (signal !== undefined && typeof signal.addEventListener !== "function") {
     throw wrong(`${call}: signal`, "an AbortSignal, such as `controller.signal`", signal);
@@ -227,7 +228,7 @@ export function gossipMessage(
 /** A query, in which null counts as absent. */
 export function gossipQuery(given: GossipQuery): GossipQuery {
   const { name, payload } = gossipMessage("query", given);
-  warnOfUnknown("query", given, [
+  refuseUnknown("query", given, [
     "name",
     "payload",
     "nodes",
@@ -444,7 +445,7 @@ export function optionsOf<Options extends object>(
   defaults: Options,
   given: Partial<Options>,
 ): Options {
-  warnOfUnknown("connect", given, [
+  refuseUnknown("connect", given, [
     "addresses",
     "credentials",
     "profile",

@@ -4,7 +4,7 @@
 import { isUtf8 } from "node:buffer";
 import { isThenable, keyBytes, oneOf, wrong } from "./arguments.ts";
 import { CairnError } from "./errors.ts";
-import { strictOptions } from "./options.ts";
+import { refuseUnknown } from "./options.ts";
 import type { LogRecord } from "./reads/reader.ts";
 
 /**
@@ -96,8 +96,8 @@ export class RecordCodecs {
   readonly #schema: Schema<unknown, unknown>["~standard"] | undefined;
 
   constructor(topic: string, options: TypedTopicOptions<unknown, unknown, unknown>) {
-    const given = strictOptions("topic", options, ["codec", "schema", "keyCodec"]);
-    const { codec = "json", schema, keyCodec = TEXT_KEYS } = given;
+    refuseUnknown("topic", options, ["codec", "schema", "keyCodec"]);
+    const { codec = "json", schema, keyCodec = TEXT_KEYS } = options;
     this.topic = topic;
     this.value =
       typeof codec === "string" ? CODECS[oneOf("topic: codec", ["json", "text"], codec)] : codec;

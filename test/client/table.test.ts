@@ -136,8 +136,14 @@ test("a record that does not decode is reported, and ends neither a table nor a 
   await expect(client.table(topic, refusing)).rejects.toThrow("refused");
   await expect(Array.fromAsync(topic.read(refusing))).rejects.toThrow("refused");
   const before = warned().length;
-  (await client.table(topic)).close();
+  using strict = await client.table(topic);
   expect(warned().slice(before)).toEqual(["CAIRN_INVALID_RECORD"]);
+  expect([strict.get("d"), strict.get("c"), strict.has("a")]).toEqual([5, undefined, true]);
+  for (const read of [() => strict.get("a"), () => [...strict], () => [...strict.values()]])
+    expect(read).toThrow(expect.objectContaining({ code: "malformed" }));
+  await client.topic("mixed").append([{ key: "b", value: null }]);
+  await strict.waitFor(await topic.append([{ key: "a", value: 6 }]));
+  expect(Object.fromEntries(strict)).toEqual({ a: 6, d: 5 });
 });
 
 test("a listener that fails keeps no change from the table or from other listeners", async () => {

@@ -7,7 +7,7 @@ import { context, propagation, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import { TracerProvider } from "@opentelemetry/sdk-trace";
-import { afterAll, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
+import { afterAll, expect, expectTypeOf, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { connect } from "../../src/client/client.ts";
 import { inRecordSpan } from "../../src/client/record-traces.ts";
@@ -199,19 +199,22 @@ test("ifMissing leaves a topic as it is, but not one whose name differs by case"
   });
 });
 
-test("released calls warn once of an unknown option, and new ones refuse it", async () => {
-  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  for (const _ of [1, 2]) await client.append([{ value: "a" }], { topic: "orders" } as never);
-  await client.createTopic("a", { numPartitions: 3 } as never);
-  await all(client.topic("a").read({ partition: 0, fromBeginning: true } as never));
-  connect({ addresses: cluster.addresses, clientId: "me" } as never).close();
-  expect(warn.mock.calls.map(([text]) => /"(\w+)"/.exec(`${text}`)?.[1])).toEqual([
-    "topic",
-    "numPartitions",
-    "fromBeginning",
-    "clientId",
-  ]);
+test("an unknown option or field of a record is refused, and nothing is stored", async () => {
+  await client.createTopic("a");
+  const end = await client.checkTail();
+  const calls = {
+    topic: () => client.append([{ value: "a" }], { topic: "orders" } as never),
+    Key: () => client.append([{ value: "a", Key: "k" } as never]),
+    timestamp: () =>
+      client.topic("a", { codec: "text" }).append([{ value: "a", timestamp: 1 } as never]),
+    numPartitions: () => client.createTopic("wide", { numPartitions: 3 } as never),
+    fromBeginning: () => all(client.topic("a").read({ fromBeginning: true } as never)),
+    clientId: async () => connect({ addresses: cluster.addresses, clientId: "me" } as never),
+  };
+  for (const [name, call] of Object.entries(calls))
+    await expect(call).rejects.toThrow(new RegExp(`has no (option|field) "${name}"`));
+  expect([await client.checkTail(), await client.topic("a").checkTail()]).toEqual([end, 0]);
+  await expect(client.describeTopic("wide")).rejects.toMatchObject({ code: "unknown-topic" });
   expect(() => client.topic("a", { serializer: "json" } as never)).toThrow(/serializer/);
   for (const options of [
     { maxRetries: 1 },

@@ -465,11 +465,11 @@ describe("the library", () => {
     })(),
   );
 
-  test("warns of what it ignores or limits, and of nothing else", () =>
+  test("warns of what it limits, and of nothing else", () =>
     run([], async ({ connect }) => {
       const warned = warnings();
       const client = connect({ lingerMs: 600, timeoutMs: 1000 });
-      await client.append([{ value: "a", partition: 3 } as never]);
+      await client.append([{ value: "a" }]);
       for await (const record of client.read()) await client.append([record]);
       const options = {
         stopOn: ["SIGTERM"],
@@ -479,11 +479,7 @@ describe("the library", () => {
       await Promise.all(
         numbers(11).map((n) => client.group(`g${n}`).work("default", () => null, options)),
       );
-      expect(warned).toEqual([
-        "CAIRN_OPTION_LIMITED",
-        "CAIRN_UNKNOWN_OPTION",
-        "CAIRN_OPTION_LIMITED",
-      ]);
+      expect(warned).toEqual(["CAIRN_OPTION_LIMITED", "CAIRN_OPTION_LIMITED"]);
     }));
 });
 

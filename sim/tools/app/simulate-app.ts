@@ -1,6 +1,6 @@
 // Runs a user's own program under one plan, and checks that the plan determines the run.
 
-import { warnOfUnknown } from "../../../src/client/options.ts";
+import { refuseUnknown } from "../../../src/client/options.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { MarkCounts } from "../../observe/coverage-marks.ts";
 import { warnOfWeakTest } from "../warnings.ts";
@@ -38,7 +38,7 @@ export async function simulateApp<M extends StateMachine = StateMachine>(
   app: App<M>,
   options: AppOptions<M> = {},
 ): Promise<AppReport> {
-  warnOfUnknown("simulateApp", options, APP_OPTIONS);
+  refuseUnknown("simulateApp", options, APP_OPTIONS);
   const settings = { ...settingsOf(app as App, options), isEchoed: true };
   const plan = appPlanOf(seedOrPlan);
   const property =

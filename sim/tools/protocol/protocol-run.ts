@@ -1,7 +1,7 @@
 // Runs a plan with the processes of a protocol: clients ask, faults strike, and after every step
 // the invariant of the protocol must hold.
 
-import { warnOfUnknown } from "../../../src/client/options.ts";
+import { refuseUnknown } from "../../../src/client/options.ts";
 import type { DiskOperation } from "../../../src/core/base/disk.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -69,7 +69,7 @@ export function runProtocol(
   observers: readonly ProtocolObserver[] = [],
 ): ProtocolReport {
   checkPlan(plan);
-  if (protocol.constructor === Object) warnOfUnknown("a protocol", protocol, FIELDS);
+  if (protocol.constructor === Object) refuseUnknown("a protocol", protocol, FIELDS);
   if (plan.nodes !== protocol.processes)
     warnOfWeakTest(
       `the protocol has ${protocol.processes} processes, but its plan runs ${plan.nodes}`,

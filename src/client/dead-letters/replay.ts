@@ -22,7 +22,6 @@ import {
 } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { type GroupClient, listGroupsCall } from "../groups/remote-group.ts";
-import { strictOptions } from "../options.ts";
 import { emitProcessWarning } from "../process-warning.ts";
 import { recordFrom } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
@@ -184,7 +183,7 @@ export class Replay {
     from: TopicName,
     options: ReplayOptions & Partial<LetterOptions>,
   ) {
-    const given = callOptions(call, strictOptions(call, options, OPTIONS[call]), OPTIONS[call]);
+    const given = callOptions(call, options, OPTIONS[call]);
     this.#client = client;
     this.#call = call;
     this.#topics = client.topics;

@@ -2,6 +2,8 @@
 
 export interface Row {
   readonly value: unknown;
+  /** Why the key's latest record is invalid. The row then has no value. */
+  readonly error?: Error;
   readonly partition: number;
   readonly offset: number;
 }

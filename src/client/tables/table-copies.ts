@@ -56,9 +56,10 @@ export class TableCopies {
       clock: memberClock(ports.time),
       wallNow: () => ports.time.wallNow?.() ?? 0,
       describe: (signal) => this.#describe(signal),
+      dropsInvalid: onInvalid !== undefined,
       onInvalid: (error, record) => {
         if (onInvalid === undefined)
-          return this.emitWarning("CAIRN_INVALID_RECORD", `leaves out ${error.message}`);
+          return this.emitWarning("CAIRN_INVALID_RECORD", `cannot use ${error.message}`);
         const result: unknown = onInvalid(error, record);
         if (isThenable(result)) result.then(undefined, (failure) => this.#over.abort(failure));
       },

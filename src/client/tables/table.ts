@@ -4,20 +4,19 @@ import type { PartitionAppend } from "../appends/topic-appends.ts";
 import { callOptions, count, isThenable, maybeFunction, wrong } from "../arguments.ts";
 import type { CallOptions } from "../caller.ts";
 import type { CairnError } from "../errors.ts";
-import { strictOptions } from "../options.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import type { RecordCodecs } from "../record-codecs.ts";
 import { errorText } from "../workers/error-texts.ts";
 import type { PartitionRange } from "./read-progress.ts";
-import type { RowListener } from "./rows.ts";
+import type { Row, RowListener } from "./rows.ts";
 import { TableCopies, type TablePorts } from "./table-copies.ts";
 
 /** The options of `client.table`. */
 export interface TableOptions {
   /**
    * Called for each record that has no key, or that a codec or the schema rejects. The table then lacks
-   * that key until it gets a valid value. If this function throws, the table ends. Default: the process
-   * warning CAIRN_INVALID_RECORD, at most once a minute.
+   * that key until it gets a valid value. If this function throws, the table ends. Default: reading
+   * that key's value throws "malformed", and the table emits the process warning CAIRN_INVALID_RECORD.
    */
   readonly onInvalid?: (error: CairnError, record: LogRecord) => void;
   /** Aborting it while the table loads makes the call reject with "cancelled". Later it has no effect. */
@@ -28,7 +27,7 @@ export interface TableOptions {
 export interface TableChange<Value, Key = string> {
   /** The key. */
   readonly key: Key;
-  /** Its new value; undefined if it was deleted. */
+  /** Its new value; undefined if it was deleted, or is invalid. */
   readonly value: Value | undefined;
   /** Its value until now; undefined if it is new. */
   readonly previous: Value | undefined;
@@ -60,7 +59,8 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
 
   /** The value of a key, or undefined. All readers get the same object, so do not modify it. */
   get(key: Key): Value | undefined {
-    return this.#copies.rows.get(key)?.value as Value | undefined;
+    const row = this.#copies.rows.get(key);
+    return row && (readValue(row) as Value);
   }
 
   /** Whether the key has a value. */
@@ -75,12 +75,14 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
 
   /** The values, in the order of `keys`. */
   values(): MapIterator<Value> {
-    return this.#copies.rows.all.values().map(({ value }) => value as Value);
+    return this.#copies.rows.all.values().map((row) => readValue(row) as Value);
   }
 
   /** Each key with its value. */
   entries(): MapIterator<[Key, Value]> {
-    return this.#copies.rows.all.entries().map(([key, { value }]) => [key, value] as [Key, Value]);
+    return this.#copies.rows.all
+      .entries()
+      .map(([key, row]) => [key, readValue(row)] as [Key, Value]);
   }
 
   /** As `entries`. */
@@ -168,11 +170,16 @@ export async function loadTable<Value, Key>(
   ports: TablePorts,
   options: TableOptions,
 ): Promise<Table<Value, Key>> {
-  const given = strictOptions("table", options ?? {}, ["onInvalid"]);
-  const { signal } = callOptions("table", given, ["onInvalid"]);
-  const copies = new TableCopies(codecs, ports, maybeFunction("table: onInvalid", given.onInvalid));
+  const { signal, onInvalid } = callOptions("table", options, ["onInvalid"]);
+  const copies = new TableCopies(codecs, ports, maybeFunction("table: onInvalid", onInvalid));
   await copies.awaitFirst(signal);
   return new Table(copies);
+}
+
+/** Throws if the value is invalid, because undefined would say that its key does not exist. */
+function readValue({ value, error }: Row): unknown {
+  if (error !== undefined) throw error;
+  return value;
 }
 
 function toRanges(appended: readonly PartitionAppend[]): PartitionRange[] {

@@ -27,6 +27,8 @@ export interface CopyPorts {
   describe(signal: AbortSignal): Promise<TopicDescription>;
   /** Throws to end the table. */
   onInvalid(error: CairnError, record: LogRecord): void;
+  /** Whether an invalid value deletes its key. Otherwise the key's row keeps the error. */
+  readonly dropsInvalid: boolean;
 }
 
 /** The reason with which an outdated copy ends. */
@@ -203,13 +205,16 @@ export class TopicCopy {
     return Promise.resolve(decoded).then((late) => this.#store(partition, record, late));
   }
 
-  /** Applies a record to the rows. An invalid value deletes its key, as for a table that loads after compaction. */
+  /** Applies a record to the rows. An invalid value replaces the last valid one, as for a table that loads after compaction. */
   #store(partition: number, record: LogRecord, { key, value, error }: DecodedRecord): void {
     if (this.over.aborted) return;
     if (error !== undefined) this.#ports.onInvalid(error, record);
     if (key === undefined) return;
-    if (value === undefined || value === null) this.rows.delete(key);
-    else this.rows.set(key, { value, partition, offset: record.offset });
+    const { offset } = record;
+    if (error !== undefined && !this.#ports.dropsInvalid)
+      this.rows.set(key, { value: undefined, partition, offset, error });
+    else if (value === undefined || value === null) this.rows.delete(key);
+    else this.rows.set(key, { value, partition, offset });
   }
 
   #now(): { readonly ms: number; readonly wallMs: number } {

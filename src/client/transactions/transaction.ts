@@ -9,7 +9,7 @@ import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-app
 import { maybeCount, type RecordInput, recordsOf, topicName } from "../arguments.ts";
 import { CairnError, remedyOf, unknownOutcome } from "../errors.ts";
 import type { OffsetCommit } from "../groups/claims.ts";
-import { strictOptions, warnOfIgnored } from "../options.ts";
+import { warnOfIgnored } from "../options.ts";
 import type { Topic } from "../topics.ts";
 import { type TypedRecordInput, TypedTopic } from "../typed-topic.ts";
 import type { Session } from "./session.ts";
@@ -108,7 +108,7 @@ export class TransactionRun {
   ): Promise<TopicAppendResult> {
     const isTyped = to instanceof TypedTopic;
     const appends = this.#session.appendsTo(topicName("topic: name", to));
-    const conditions = appendOptions(strictOptions("append", options, OPTIONS), OPTIONS);
+    const conditions = appendOptions(options, OPTIONS);
     if (conditions.signal)
       warnOfIgnored('append has no option "signal" in a transaction (the transaction has)');
     const partition = maybeCount("append: partition", options?.partition);

@@ -11,13 +11,13 @@ import {
 } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
 import { CONSUME_OPTIONS, type ConsumeOptions } from "../groups/group-consumer.ts";
-import { strictOptions } from "../options.ts";
+import { refuseUnknown } from "../options.ts";
 import type { WorkerCounts, WorkerState } from "./worker-status.ts";
 
 /**
- * The second argument of a handler. Do not use the offset to recognize a repeat: a replayed dead
- * letter gets a new one, and a re-created topic or a restored `default` reuses old ones. Use an id that the
- * producer puts into the record.
+ * The second argument of a handler. Do not use the offset to recognize a repeat: a dead letter that is
+ * replayed to all groups gets a new one, and a re-created topic or a restored `default` reuses old ones.
+ * Use an id that the producer puts into the record.
  */
 export interface Delivery {
   /** The record's original topic, also in a delayed retry. */
@@ -164,13 +164,14 @@ export const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
 ];
 
 export function workPolicy(options: WorkOptions): WorkPolicy {
+  refuseUnknown("work", options, WORK_OPTIONS);
   const {
     concurrency = 1,
     retries = 3,
     backoffMs = 200,
     outagePatienceMs = 3_600_000,
     stopOn = [],
-  } = strictOptions("work", options, WORK_OPTIONS);
+  } = options;
   if (!(concurrency >= 1)) throw wrong("work: concurrency", "1 or more", concurrency);
   const deadLetter = options.deadLetter ?? null;
   const limit = (place: string, value: number) =>
@@ -203,7 +204,8 @@ export function workPolicy(options: WorkOptions): WorkPolicy {
 function checkRateLimit(given: RateLimit | undefined): RateLimit | undefined {
   if (given === undefined) return undefined;
   if (typeof given !== "object") throw wrong("work: rateLimit", "{ calls, perMs }", given);
-  const { calls, perMs } = strictOptions("work: rateLimit", given, ["calls", "perMs"]);
+  refuseUnknown("work: rateLimit", given, ["calls", "perMs"]);
+  const { calls, perMs } = given;
   for (const [name, value] of Object.entries({ calls, perMs }))
     if (count(`work: rateLimit: ${name}`, value) < 1)
       throw wrong(`work: rateLimit: ${name}`, "1 or more", value);

@@ -122,12 +122,12 @@ test("plans with crashes restore a machine whose records are short", async () =>
 test("a run says when its faults or records have not met the machine", () => {
   const warnings = watchWarnings();
   const machine = () => Object.assign(new Count(), { topics: ["elsewhere"] });
-  const own = { machine, invariants: () => "wrong" };
+  const own = { machine };
+  const misspelt = { machine, invariants: () => "wrong" };
+  expect(() => runPlan(plan, [], misspelt)).toThrow('no option "invariants"');
   const early = { ...plan, healAtMs: 900, faults: [] };
   expect(runPlan(early, [], own)).toMatchObject({ verdict: "unknown", machine: { applies: 0 } });
-  expect(warnings()).toMatch(
-    /no field "faults".*no option "invariants".*got no record.*has not struck/s,
-  );
+  expect(warnings()).toMatch(/no field "faults".*got no record.*has not struck/s);
   expect(() => runPlan({ seed: "1", faults: [] } as never)).toThrow("this plan is for simulateApp");
   expect(() => runPlan(plan, own as never)).toThrow("a list of observers");
 });

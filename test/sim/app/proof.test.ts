@@ -28,13 +28,17 @@ test("a written plan warns if only some faults strike", async () => {
   expect(warnings()).toMatch(/has not struck.*"paid"/);
 });
 
-test("unknown fields and options cause warnings", async () => {
+test("unknown fields and options are refused, and a run without faults warns", async () => {
   const warnings = watchWarnings();
-  const plan = { seed: 1, node: 5, faults: [{ ...crashAt("card charged"), wenn: 1 }] };
-  await simulateApp(plan, till, { limit: 1 } as object);
-  await exploreApp(till, { ...QUIET, kind: ["crash"] } as object);
-  for (const name of ["node", "wenn", "limit", "kind"])
-    expect(warnings()).toContain(`no option "${name}"`);
+  const faults = [{ ...crashAt("card charged"), wenn: 1 }];
+  const calls = {
+    node: () => simulateApp({ seed: 1, node: 5 } as never, till),
+    wenn: () => simulateApp({ seed: 1, faults }, till),
+    limit: () => simulateApp({ seed: 1 }, till, { limit: 1 } as object),
+    kind: () => exploreApp(till, { ...QUIET, kind: ["crash"] } as object),
+  };
+  for (const [name, call] of Object.entries(calls))
+    await expect(call).rejects.toThrow(`no option "${name}"`);
   await simulateApp({ seed: 1 }, till);
   expect(warnings()).toContain("a run had no faults");
 });

@@ -112,9 +112,11 @@ test("a written plan whose crash waits for a write that never comes proves nothi
   const warnings = watchWarnings();
   const effect = { of: "write-at", edge: "after", nth: 1 };
   const waiting = planOf({ ...plan, mishaps: [{ ...plan.mishaps[0], atMs: 200, effect }] });
-  const idle = { ...protocolOf(() => []), atend: () => "missing" };
+  const idle = protocolOf(() => []);
+  const misspelt = { ...idle, atend: () => "missing" };
+  expect(() => runProtocol(misspelt, waiting)).toThrow('no option "atend"');
   expect(runProtocol(idle, waiting)).toMatchObject({ verdict: "unknown", missed: waiting.mishaps });
-  expect(warnings()).toMatch(/no option "atend".*has not struck/s);
+  expect(warnings()).toMatch(/has not struck/);
   const writing = protocolOf(() => [{ kind: "write", key: "a", value: 1 }]);
   expect(runProtocol(writing, waiting)).toMatchObject({ verdict: "pass", missed: [] });
 });

@@ -2,7 +2,7 @@
 // It shrinks the first plan that fails. A pass says what it has covered.
 
 import { setImmediate } from "node:timers/promises";
-import { warnOfUnknown } from "../../../../src/client/options.ts";
+import { refuseUnknown } from "../../../../src/client/options.ts";
 import { errorText } from "../../../../src/client/workers/error-texts.ts";
 import type { StateMachine } from "../../../../src/core/state/state-machine.ts";
 import { plural } from "../../../observe/format.ts";
@@ -91,7 +91,7 @@ export async function exploreApp<M extends StateMachine = StateMachine>(
   app: App<M>,
   options: ExploreOptions<M> = {},
 ): Promise<ExploreReport> {
-  warnOfUnknown("exploreApp", options, OPTIONS);
+  refuseUnknown("exploreApp", options, OPTIONS);
   const { seeds = 1, forMs = 0, firstSeed = 1, sweep = true } = options;
   if (!(seeds >= 1 && forMs >= 0 && Number.isSafeInteger(firstSeed)))
     throw new RangeError("seeds must be 1 or more, forMs 0 or more, and firstSeed a whole number");
