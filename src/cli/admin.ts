@@ -3,6 +3,7 @@
 import { splitAddress } from "../agent/config/member-names.ts";
 import { type CairnClient, CairnError, type MembershipChange } from "../client/client.ts";
 import { helpersOf } from "../client/groups/group-helpers.ts";
+import { FEATURE_LEVEL_MAX } from "../core/base/features.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictTrim } from "../terminal/effects/deletions.ts";
@@ -186,8 +187,13 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
 }
 
 export async function runFinishUpgrade(flags: OutputFlags & ConfirmFlags): Promise<void> {
-  await warnAndAsk(["no member can be downgraded afterwards"], flags);
-  const featureLevel = await withClient(findTarget(flags), {}, (client) => client.finishUpgrade());
+  const featureLevel = await withClient(findTarget(flags), {}, async (client) => {
+    const status = await client.status();
+    // Either the member or this command may be of an older release.
+    const isFinished = status.featureLevel >= Math.max(status.featureLevelMax, FEATURE_LEVEL_MAX);
+    if (!isFinished) await warnAndAsk(["no member can be downgraded afterwards"], flags);
+    return client.finishUpgrade();
+  });
   await printResult(
     flags,
     [{ featureLevel }],

@@ -3,6 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import type { TopicRecord } from "../../../../src/client/client.ts";
 import { startCluster, type TestCluster } from "../../../../src/exports/testing.ts";
 import {
@@ -10,9 +11,10 @@ import {
   predictSettings,
   predictTrim,
 } from "../../../../src/terminal/effects/deletions.ts";
-import { cairn, mainFile, Running, start, useProgram } from "../program.ts";
+import { cairn, mainFile, Running, start, useFolder, useProgram } from "../program.ts";
 
 useProgram();
+const cwd = useFolder();
 let cluster: TestCluster;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1, kafka: false });
@@ -104,7 +106,6 @@ test("without a terminal, a command says what would go, and needs --yes", async 
     "topics configure scripted --partitions 2",
     "settings set topic-retention-ms=3m",
     "settings set offload-keep-ms=1m",
-    "upgrade finish",
   ];
   for (const line of refused)
     expect(await run(line), line).toMatchObject({
@@ -126,6 +127,7 @@ test("a change that can delete nothing needs no --yes", async () => {
     "topics configure new --retention 3m --cleanup compact,delete --partitions 2",
     "topics configure orders --retention 30d",
     "admin trim 0 --topic orders",
+    "upgrade finish",
   ])
     expect((await run(line)).code, line).toBe(0);
 }, 120_000);
@@ -305,3 +307,15 @@ test("the benchmarks leave no record and no topic", async () => {
   }
   expect(await cluster.client.listTopics()).toEqual(before);
 }, 120_000);
+
+test("an upgrade that is not finished needs --yes", async () => {
+  const [port] = await findFreePorts(1);
+  const own = `--node-name old --data-dir old --peers old=127.0.0.1:${port} --allow-everyone`;
+  await start(`agent ${own} --feature-level 5`.split(" "), { cwd }).says(/became-leader/);
+  expect(
+    await cairn(["upgrade", "finish", "--plaintext", "--addr", `127.0.0.1:${port}`]),
+  ).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining("no member can be downgraded"),
+  });
+});
