@@ -28,16 +28,48 @@ import {
   quoted,
 } from "./hints.ts";
 
+/** A lag in a retry topic of up to this many offsets is read, to count its records. */
+const COUNTED_OFFSETS_MAX = 200;
+
+/** A group whose positions in retry topics may have the number of retries that wait. */
+interface CountedGroup extends GroupDescription {
+  readonly positions: readonly (GroupPosition & { readonly waiting?: number })[];
+}
+
 export async function runGroupList(flags: OutputFlags): Promise<void> {
   await withClient(findTarget(flags), {}, async (client) => {
     const groups = client.iterateGroups();
-    await printLines(flags.json === true ? formatAsJson(groups) : await drawGroups(groups));
+    if (flags.json === true) return printLines(formatAsJson(groups));
+    await printLines(await drawGroups(groups, (group) => countRetries(client, group)));
   });
 }
 
 export async function runGroupDescribe(name: string, flags: OutputFlags): Promise<void> {
-  const group = await withClient(findTarget(flags), {}, (client) => client.group(name).describe());
-  await printResult(flags, group, drawGroup(group, flags));
+  await withClient(findTarget(flags), {}, async (client) => {
+    await printGroup(client, await client.group(name).describe(), flags);
+  });
+}
+
+async function printGroup(client: CairnClient, group: GroupDescription, flags: OutputFlags) {
+  const lines = flags.json === true ? [] : drawGroup(await countRetries(client, group), flags);
+  await printResult(flags, group, lines);
+}
+
+/** Counts the retries that wait, because the marker of each one's transaction has an offset too. */
+async function countRetries(client: CairnClient, group: GroupDescription): Promise<CountedGroup> {
+  const positions = await Array.fromAsync(group.positions, async (position) => {
+    const { topic, partition, endOffset } = position;
+    const behind = behindOf(position);
+    if (behind === 0 || behind > COUNTED_OFFSETS_MAX || parseRetryTopic(topic) === null)
+      return position;
+    const records = await readRetries(client, topic, {
+      partition,
+      from: endOffset - behind,
+      limit: behind,
+    });
+    return records === null ? position : { ...position, waiting: records.length };
+  });
+  return { ...group, positions };
 }
 
 export interface ResetFlags extends OutputFlags, ConfirmFlags, PlaceFlags {
@@ -55,7 +87,7 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   const { partition } = placeFlagsOf(flags);
   const where = partition === undefined ? topic : `${topic}/${partition}`;
   const what = `the group ${name} in ${where} to ${placeText(place)}`;
-  const group = await withClient(findTarget(flags), {}, async (client) => {
+  await withClient(findTarget(flags), {}, async (client) => {
     await printEffects(client);
     const plan = await planReset(client, name, topic, place, partition);
     await client
@@ -82,9 +114,8 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
     for (const each of [...copies, plan]) await applyReset(client, each);
     const described = await client.group(name).describe();
     warnOfRetries(described, retries, place);
-    return described;
+    await printGroup(client, described, flags);
   });
-  await printResult(flags, group, drawGroup(group, flags));
 }
 
 interface Retries {
@@ -117,8 +148,8 @@ async function planCopiedRetries(
   const plans: ResetPlan[] = [];
   for (const { topic, delayMs } of retries) {
     // A worker's own retries have no `createdMs`.
-    const [first] = (await readRetries(client, topic, { limit: 1 })) ?? [];
-    if (first?.createdMs === undefined) continue;
+    const [createdMs] = (await readRetries(client, topic, { limit: 1 })) ?? [];
+    if (createdMs === undefined) continue;
     const plan = await planReset(client, group, topic, new Date(+time - delayMs), undefined);
     const isNeeded = plan.moves.some(({ from, to }) => from !== to);
     if (isNeeded && plan.moves.every(({ from, to }) => from === null || to <= from))
@@ -127,10 +158,10 @@ async function planCopiedRetries(
   return plans;
 }
 
-/** Null if this client may not read the topic. */
+/** Returns the `createdMs` of each record; null if this client may not read the topic. */
 function readRetries(client: CairnClient, topic: string, options: TopicReadOptions) {
   const records = client.topic(topic).read({ ...options, ifTrimmed: "earliest", ifHeld: "end" });
-  return Array.fromAsync(records).catch(nullIf("permission-denied"));
+  return Array.fromAsync(records, ({ createdMs }) => createdMs).catch(nullIf("permission-denied"));
 }
 
 /** Warns of retry topics in which the group has no offsets, and so would repeat finished retries. */
@@ -167,8 +198,10 @@ function placeText(place: Place): string {
 
 export async function drawGroups(
   groups: Iterable<GroupDescription> | AsyncIterable<GroupDescription>,
+  count = async (group: GroupDescription): Promise<CountedGroup> => group,
 ): Promise<readonly string[]> {
-  const rows = await Array.fromAsync(groups, ({ name, members, positions }) => {
+  const rows = await Array.fromAsync(groups, async (group) => {
+    const { name, members, positions } = await count(group);
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);
     const expired = positions.reduce((sum, position) => sum + expiredOf(position), 0);
     const ending = expired === 0 ? "" : `, and ${grouped(expired)} deleted unread`;
@@ -179,7 +212,7 @@ export async function drawGroups(
 }
 
 export function drawGroup(
-  { name, members, positions }: GroupDescription,
+  { name, members, positions }: CountedGroup,
   flags: ClusterFlags = {},
 ): readonly string[] {
   const count = members.length === 1 ? "1 member" : `${members.length} members`;
@@ -207,7 +240,12 @@ export function expiredOf({ offset, startOffset }: GroupPosition): number {
   return Math.max(0, startOffset - (offset ?? startOffset));
 }
 
-/** The offsets that the group has not passed. */
-function behindOf({ offset, startOffset, endOffset }: GroupPosition): number {
-  return Math.max(0, endOffset - Math.max(offset ?? startOffset, startOffset));
+/** The retries that wait, if they were counted; else the offsets that the group has not passed. */
+function behindOf({
+  offset,
+  startOffset,
+  endOffset,
+  waiting,
+}: CountedGroup["positions"][number]): number {
+  return waiting ?? Math.max(0, endOffset - Math.max(offset ?? startOffset, startOffset));
 }
