@@ -89,7 +89,7 @@ test("a cluster with many topics comes back from its scheduled backups", async (
   const [first, last] = [0, -1].map((nth) => JSON.parse(listed.at(nth) ?? ""));
   expect([first.missingKeyIds.length, last.missingKeyIds.length]).toEqual([1, 0]);
   const restore = async (name: string) => {
-    const flags = `--if-empty --if-node n1 --node-name ${name} --address ${a1} --key-file keys`;
+    const flags = `--if-empty --if-node n1 --node-name ${name} --address ${a1} --key-file keys --offset-gap 0`;
     return JSON.parse(await run(`restore ${last.address} n1 ${flags} --json`));
   };
   expect(await restore("n2")).toHaveProperty("skipped");
