@@ -9,7 +9,7 @@ import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictTrim } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
-import { findTarget, type Target, withClient } from "./connect.ts";
+import { findTarget, type Target, withClient, withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
 import { checkListeners, predictVoterLoss } from "./voter-checks.ts";
@@ -187,7 +187,7 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
 }
 
 export async function runFinishUpgrade(flags: OutputFlags & ConfirmFlags): Promise<void> {
-  const featureLevel = await withClient(findTarget(flags), {}, async (client) => {
+  const featureLevel = await withLeader(flags, async (client) => {
     const status = await client.status();
     // Either the member or this command may be of an older release.
     const isFinished = status.featureLevel >= Math.max(status.featureLevelMax, FEATURE_LEVEL_MAX);

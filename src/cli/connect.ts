@@ -3,6 +3,7 @@
 
 import { statSync } from "node:fs";
 import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { TlsFiles } from "../agent/config/config.ts";
 import { splitAddress } from "../agent/config/member-names.ts";
 import {
@@ -11,10 +12,12 @@ import {
   clientBase,
 } from "../agent/security/certificate-files.ts";
 import { readAuthorityFile, readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
+import { within } from "../client/abort-signals.ts";
 import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../client/client.ts";
 import type { CredentialsSource } from "../client/connection/credentials.ts";
 import { PROFILE_PATH, type Profile, profileFile, type TlsProfile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import { Progress } from "../terminal/terminal.ts";
 import { readText } from "../terminal/text-file.ts";
 import { type ClusterFlags, programName } from "./hints.ts";
 import { localAgentFlags } from "./local-agent.ts";
@@ -35,6 +38,8 @@ export interface Target {
 type LazyProfile = () => Profile | null;
 
 const DEFAULT_SUBJECT = "root";
+/** How often a slow command asks whether its cluster has a leader. */
+const WAIT_CHECK_MS = 1000;
 
 export function findTarget(typed: ClusterFlags): Target {
   const file = typed.profile ?? profileFile();
@@ -128,6 +133,34 @@ export async function withClient<Result>(
   }
 }
 
+/** Like `withClient`, for a command that needs a leader. It says why it waits, until it has seen one. */
+export function withLeader<Result>(
+  flags: ClusterFlags,
+  run: (client: CairnClient) => Promise<Result>,
+): Promise<Result> {
+  const target = findTarget(flags);
+  return withClient(target, {}, async (client) => {
+    const done = new AbortController();
+    void showWait(client, target, done.signal).catch(() => undefined);
+    return run(client).finally(() => done.abort());
+  });
+}
+
+async function showWait(client: CairnClient, target: Target, signal: AbortSignal): Promise<void> {
+  const progress = new Progress("waiting", null, 0);
+  for (;;) {
+    await sleep(WAIT_CHECK_MS, undefined, { signal });
+    const asked = within(WAIT_CHECK_MS, signal, (late) => client.servers({ signal: late }));
+    const servers = await asked.catch(() => null);
+    if (signal.aborted || servers?.some(({ isLeader }) => isLeader)) return;
+    progress.update(0, servers === null ? describeSilence(target) : "the cluster has no leader");
+  }
+}
+
+function describeSilence({ addresses, from }: Target): string {
+  return `no member answers at ${addresses.join(", ")} ${from}`;
+}
+
 /** What to do about an error, with the program's name. */
 const HINTS: Partial<Readonly<Record<CairnErrorCode, (program: string) => string>>> = {
   "unknown-topic": (program) => {
@@ -140,8 +173,7 @@ export function describeCairnError(error: CairnError, target: Target): CommandEr
   const hint = "isUnfinished" in error.facts ? undefined : HINTS[code];
   const advice = hint === undefined ? "" : `: ${hint(programName())}`;
   if (code !== "unreachable") return new CommandError(`${message}${advice} [${code}]`);
-  const what = `no member answers at ${target.addresses.join(", ")} ${target.from}`;
-  return new CommandError(`${what}: ${message}`);
+  return new CommandError(`${describeSilence(target)}: ${message}`);
 }
 
 /** The end offset of the log, read linearizably. */

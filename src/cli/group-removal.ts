@@ -10,7 +10,7 @@ import { PROGRESS_SUFFIX, parseRetryTopic, waitingGroupOf } from "../core/base/d
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { printNote, printResult } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { withLeader } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { titleOf } from "./topics.ts";
 
@@ -38,7 +38,7 @@ export async function runGroupRemoval(
   name: string,
   flags: OutputFlags & ConfirmFlags,
 ): Promise<void> {
-  const deleted = await withClient(findTarget(flags), {}, async (client) => {
+  const deleted = await withLeader(flags, async (client) => {
     const groups = await Array.fromAsync(client.iterateGroups(), summarizeGroup);
     const group = groups.find((each) => each.name === name);
     if (group?.hasMembers) throw new CommandError(`the group ${name} has members: stop them first`);

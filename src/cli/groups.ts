@@ -17,7 +17,7 @@ import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
 import { formatAsJson, grouped, printLines, printNote, printResult } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import {
   type ClusterFlags,
@@ -37,7 +37,7 @@ interface CountedGroup extends GroupDescription {
 }
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     const groups = client.iterateGroups();
     if (flags.json === true) return printLines(formatAsJson(groups));
     await printLines(await drawGroups(groups, (group) => countRetries(client, group)));
@@ -45,7 +45,7 @@ export async function runGroupList(flags: OutputFlags): Promise<void> {
 }
 
 export async function runGroupDescribe(name: string, flags: OutputFlags): Promise<void> {
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     await printGroup(client, await client.group(name).describe(), flags);
   });
 }
@@ -87,7 +87,7 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   const { partition } = placeFlagsOf(flags);
   const where = partition === undefined ? topic : `${topic}/${partition}`;
   const what = `the group ${name} in ${where} to ${placeText(place)}`;
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     await printEffects(client);
     const plan = await planReset(client, name, topic, place, partition);
     await client
@@ -182,7 +182,7 @@ function warnOfRetries(
 
 export async function runGroupDelete(name: string, flags: OutputFlags & ConfirmFlags) {
   const what = `the group ${name} and its offsets`;
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     await printEffects(client, (helpers) => helpers.predictGroupDeletion(name));
     await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
     await client.group(name).delete();

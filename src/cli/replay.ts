@@ -7,7 +7,7 @@ import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, printResult } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { withLeader } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
 export interface ReplayFlags extends OutputFlags, ConfirmFlags {
@@ -35,7 +35,7 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
     ...(to === undefined ? {} : { to }),
     ...(flags.group !== undefined && { group: flags.group }),
   };
-  const result = await withClient(findTarget(flags), {}, async (client) => {
+  const result = await withLeader(flags, async (client) => {
     // Fixes the end offsets first. Letters that arrive during the question may name topics that it did
     // not list.
     const { partitions } = await client.describeTopic(name, { signal: stop.signal });
@@ -89,7 +89,7 @@ export async function runLetter(
   const place = { offset: numberOf("OFFSET", offset), partition };
   const letter = `the dead letter ${offset} of ${name}/${partition ?? 0}`;
   if (verb === "discard") await confirm(`Discard ${letter}?`, `this discards ${letter}`, flags);
-  const isChanged = await withClient(findTarget(flags), {}, async (client) => {
+  const isChanged = await withLeader(flags, async (client) => {
     if (verb === "discard") return client.discardDeadLetter(name, place);
     await warnOfReaders(client, flags, async () => {
       const read = { partition: partition ?? 0, from: place.offset, limit: 1 };

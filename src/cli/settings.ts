@@ -13,7 +13,7 @@ import { predictSettings } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { drawTable } from "../terminal/table.ts";
 import { printResult } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { withLeader } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
 /** Reads arguments of the form NAME=VALUE. The value `default` undoes a setting. */
@@ -36,7 +36,7 @@ export async function runSettings(
   flags: OutputFlags & ConfirmFlags,
 ): Promise<void> {
   const changes = changesOf(pairs);
-  const settings = await withClient(findTarget(flags), {}, async (client) => {
+  const settings = await withLeader(flags, async (client) => {
     if (pairs.length > 0) {
       await warnAndAsk(await predictSettings(client, changes), flags);
       await client.changeSettings(changes);

@@ -22,7 +22,7 @@ import {
   printNote,
   printResult,
 } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { hintOf, type OutputFlags, quoted } from "./hints.ts";
 
@@ -36,7 +36,7 @@ export async function runTopicCreate(
 ): Promise<void> {
   const { ifMissing = false } = flags;
   const options = { ...partitionsOf(flags), settings: settingsOf(flags), ifMissing };
-  const topic = await withClient(findTarget(flags), {}, async (client) => {
+  const topic = await withLeader(flags, async (client) => {
     await client.createTopic(name, options);
     return client.describeTopic(name);
   });
@@ -53,14 +53,14 @@ export async function runTopicCreate(
 
 export async function runTopicList(flags: OutputFlags & { sizes?: boolean }): Promise<void> {
   const sizes = flags.sizes === true;
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     const topics = client.iterateTopics({ sizes, unfinished: true });
     await printLines(flags.json === true ? formatAsJson(topics) : await drawTopics(topics, sizes));
   });
 }
 
 export async function runTopicDescribe(name: string, flags: OutputFlags): Promise<void> {
-  const topic = await withClient(findTarget(flags), {}, async (client) => {
+  const topic = await withLeader(flags, async (client) => {
     const found = await client.describeTopic(name);
     // The sizes need the leader's disk, and the rest is worth showing without them.
     return client.describeTopic(name, { sizes: true }).catch((error: Error) => {
@@ -79,7 +79,7 @@ export async function runTopicConfigure(
   if (options.partitions === undefined && Object.keys(options.settings).length === 0) {
     throw new CommandError("nothing to change: name a setting, such as --retention 7d", EXIT.usage);
   }
-  const topic = await withClient(findTarget(flags), {}, async (client) => {
+  const topic = await withLeader(flags, async (client) => {
     // Asks only if the topic has records, so scripts that set up new topics need no --yes.
     const before = await client.describeTopic(name);
     if (offsetsIn(before) > 0) {
@@ -107,7 +107,7 @@ function predictGrowth(
 export interface DeleteFlags extends OutputFlags, ConfirmFlags {}
 
 export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<void> {
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     const topic = await client.describeTopic(name, { unfinished: true });
     const what = titleOf(topic);
     await printEffects(client, (helpers) => helpers.predictTopicDeletion(name));

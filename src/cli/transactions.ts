@@ -4,13 +4,13 @@ import { CairnError, type OpenTransaction } from "../client/client.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { drawTable } from "../terminal/table.ts";
 import { printNote, printResult } from "../terminal/terminal.ts";
-import { findTarget, withClient } from "./connect.ts";
+import { withLeader } from "./connect.ts";
 import { type OutputFlags, wholeNumber } from "./hints.ts";
 
 const PARTITIONS_SHOWN = 3;
 
 export async function runTransactionList(flags: OutputFlags): Promise<void> {
-  const open = await withClient(findTarget(flags), {}, (client) => client.listTransactions());
+  const open = await withLeader(flags, (client) => client.listTransactions());
   const lines = open.length === 0 ? ["there are no open transactions"] : draw(open, Date.now());
   await printResult(flags, open, lines);
 }
@@ -21,7 +21,7 @@ export async function runTransactionAbort(
 ): Promise<void> {
   const what = `the transaction ${id}`;
   const given = flags.serial === undefined ? undefined : wholeNumber("--serial", flags.serial);
-  await withClient(findTarget(flags), {}, async (client) => {
+  await withLeader(flags, async (client) => {
     if (flags.yes === true) return client.abortTransaction(id, { serial: given });
     const open = (await client.listTransactions()).find(
       (each) => each.id === id && each.serial === (given ?? each.serial),

@@ -18,7 +18,7 @@ import {
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { readSecret } from "../../terminal/secret-input.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
-import { findTarget, withClient } from "../connect.ts";
+import { withLeader } from "../connect.ts";
 import { hintOf, type OutputFlags } from "../hints.ts";
 import { mayDependOn, type RuleFlags, rulesOf } from "./rule-flags.ts";
 
@@ -34,7 +34,7 @@ function change(
   subjects: readonly string[],
   plan: (before: AccessList) => AccessChanges,
 ): Promise<AccessList> {
-  return withClient(findTarget(flags), {}, async (client) => {
+  return withLeader(flags, async (client) => {
     const before = await client.listAccess({ subjects });
     const changes = plan(before);
     await client.changeAccess(changes);
@@ -156,7 +156,7 @@ export async function runRevoke(
 
 /** Throws if a wider rule or the policy still allows what one of the removed `rules` did. */
 function checkRevoked(rules: readonly AccessRule[], flags: OutputFlags): Promise<void> {
-  return withClient(findTarget(flags), {}, async (client) => {
+  return withLeader(flags, async (client) => {
     const kept = new Set<string>();
     for (const rule of rules) {
       const { resourceType: type, name, patternType, host } = rule;
@@ -188,7 +188,7 @@ function refuseShared(
 }
 
 export async function runList(subject: string | undefined, flags: OutputFlags): Promise<void> {
-  const all = await withClient(findTarget(flags), {}, (client) =>
+  const all = await withLeader(flags, (client) =>
     client.listAccess(subject === undefined ? {} : { subjects: [subject, EVERY] }),
   );
   const isShown = (name: string): boolean => name === (subject ?? name) || name === EVERY;
@@ -207,9 +207,7 @@ export async function runExplain(
   flags: OutputFlags & { readonly host?: string },
 ): Promise<void> {
   const question = { subject, operation, object, host: flags.host ?? "" };
-  const answer = await withClient(findTarget(flags), {}, (client) =>
-    client.explainAccess(question),
-  );
+  const answer = await withLeader(flags, (client) => client.explainAccess(question));
   await printResult(flags, answer, `${answer.isAllowed ? "allowed" : "denied"}: ${answer.reason}`);
   if (!answer.isAllowed) throw new CommandError([], EXIT.failed);
 }
