@@ -241,13 +241,15 @@ test("a retry topic gets only the letters of its group, and the others keep wait
   expect([await values(a), await values(b)]).toEqual([["7", "9"], ["7"]]);
 });
 
-test.each([-1, 100])(
+test.each([-1, 0, 100])(
   "progress from a cluster whose ids differ by %i stops a replay",
   async (shift) => {
     await bury(letter(0), letter(1));
     const [{ id }, progress] = [await client.describeTopic(dead), `${dead}.replayed`];
     await client.createTopic(progress, { settings: { cleanup: "compact" } });
-    await client.topic(progress).append([{ key: `${id + shift}/0`, value: "1" }]);
+    // With equal ids, only the time that the mirror adds shows the copy.
+    const time = shift === 0 ? { createdMs: 1000 } : {};
+    await client.topic(progress).append([{ key: `${id + shift}/0`, value: "1", ...time }]);
     await expect(client.replayDeadLetters(dead, ALL)).rejects.toThrow(
       "copied from another cluster",
     );

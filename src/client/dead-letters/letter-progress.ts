@@ -33,6 +33,8 @@ export class LetterProgress {
   /** The offset after the letters that a key stands for. */
   readonly #values = new Map<string, number>();
   readonly #outcomes = new Map<string, Outcome>();
+  /** Whether a record has a time of its own. The mirror adds one, and replays do not. */
+  #isMirrored = false;
 
   constructor(
     client: GroupClient,
@@ -61,7 +63,7 @@ export class LetterProgress {
     }
     this.id = topic.id;
     await this.read();
-    if (![...this.#values.keys()].some((key) => this.#isForeign(key))) return;
+    if (!this.#isMirrored && !this.#values.keys().some((key) => this.#isForeign(key))) return;
     const what = `${name} was copied from another cluster, so it cannot tell which letters were replayed`;
     const remedy = `delete it with \`cairn topics delete\`, and then trim or discard those letters in ${this.letters.name}`;
     throw new CairnError("change-refused", `${what}; ${remedy}`);
@@ -81,6 +83,7 @@ export class LetterProgress {
     for await (const record of topic.read({ ...place, from: this.end, ifTrimmed: "earliest" })) {
       const key = Buffer.from(record.key ?? []).toString();
       this.apply([{ key, value: record.text() }]);
+      this.#isMirrored ||= record.createdMs !== undefined;
       const outcome = headerTexts(record)[OUTCOME_HEADER];
       if (outcome === "replayed" || outcome === "discarded") this.#outcomes.set(key, outcome);
     }
