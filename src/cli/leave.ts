@@ -6,7 +6,7 @@ import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
-import type { OutputFlags } from "./hints.ts";
+import { type OutputFlags, quoted } from "./hints.ts";
 import { predictVoterLoss } from "./voter-checks.ts";
 
 /** Removes a member, then makes it leave gossip and stop. */
@@ -20,10 +20,16 @@ export async function runLeave(name: string, flags: OutputFlags & ConfirmFlags):
       const names = members.map((each) => each.name).join(", ");
       throw new CommandError(`there is no member ${name}; the members are ${names}`);
     }
-    await client.changeMembership({ kind: "remove", name });
     return member.address;
   });
-  await withClient({ ...target, addresses: [address] }, {}, (client) => client.leave(name));
+  await withClient({ ...target, addresses: [address] }, {}, async (member) => {
+    if ((await member.status()).gossip.length === 0) {
+      const remedy = `run \`cairn admin remove ${quoted(name)}\`, and then stop it`;
+      throw new CommandError(`${name} does not gossip: ${remedy}`);
+    }
+    await withClient(target, {}, (client) => client.changeMembership({ kind: "remove", name }));
+    await member.leave(name);
+  });
   await printResult(flags, { left: name }, `${name} has left the cluster and stops`);
 }
 

@@ -46,6 +46,12 @@ test("a voter needs the Kafka listeners of the others, and the third one goes on
     64,
     expect.stringContaining("stops if n0 or n1 fails"),
   ]);
+  // Without gossip it could not finish, so it must not begin.
+  const forced = await cairn(`leave n2 --yes --certs-dir certs --addr ${addressAt(0)}`.split(" "), {
+    cwd,
+  });
+  expect([forced.code, forced.stderr]).toEqual([1, expect.stringContaining("admin remove n2")]);
+  await expectEnd("demote n2", 64, "confirm with --yes");
   await stopThird();
   await expectEnd("remove n2", 0);
   await expectEnd("demote n1 --yes", 0);
