@@ -130,8 +130,8 @@ test("a follower that begins beyond the end fails, instead of skipping records",
   await appendEach(client, ["a", "b"]);
   await client.createTopic("named");
   const options = { from: 3, follow: true };
-  for (const read of [client.read(options), client.topic("named").read(options)])
-    await expect(read.next()).rejects.toMatchObject({ code: "offset-out-of-range" });
+  await expect(client.read(options).next()).rejects.toMatchObject({ code: "offset-out-of-range" });
+  await expect(client.topic("named").read(options).next()).rejects.toThrow("named/0 ends at 0");
 });
 
 test("a reader of a log that became shorter gets an error instead of waiting", async () => {
