@@ -62,6 +62,7 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
   // Not `map`, which skips the gaps of a sparse array.
   for (let at = 0; at < all.length; at++) {
     const record: RecordInput = records[at];
+    if (typeof record === "object") refuseUnknownFields(call, record);
     // PERF: valid records need no text that names their place.
     const { value, key, headers, isNull, createdMs } = record ?? {};
     const isPlain = isTextOrBytes(value) && (isNull ?? createdMs) === undefined;
@@ -76,7 +77,6 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
       if (listed !== undefined) plain.headers = listed;
       all[at] = plain;
     }
-    refuseUnknownFields(call, record);
   }
   return withTraceHeaders(all);
 }

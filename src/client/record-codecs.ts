@@ -70,7 +70,10 @@ export interface DecodedRecord {
 
 const CODECS: Readonly<Record<"json" | "text", AsyncCodec<unknown>>> = {
   json: {
-    encode: (value) => JSON.stringify(value),
+    encode: (value) => {
+      if (!ArrayBuffer.isView(value)) return JSON.stringify(value);
+      throw new Error("expected a value for JSON, got bytes: append them without a codec");
+    },
     decode: (bytes) => JSON.parse(bytes.toString()),
   },
   text: { encode: (value) => value as string, decode: (bytes) => bytes.toString() },

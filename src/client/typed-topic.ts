@@ -51,7 +51,7 @@ export interface TypedRecord<Value, Key = string> {
   readonly value: Value;
   /** The headers as text. If a name occurs twice, the last value counts. */
   readonly headers: Readonly<Record<string, string>>;
-  /** The record as bytes. */
+  /** The record as bytes. If you append this typed record, its time and its unchanged headers come from here. */
   readonly raw: LogRecord;
 }
 
@@ -214,8 +214,10 @@ export class TypedTopic<Value, Input = Value, Key = string> {
   #encodeOne(given: TypedRecordInput<Input, Key> | undefined): Later<EncodedRecord> {
     const record = { ...given } as EncodedRecord;
     const value = handled(this.#bytesOf(given?.value));
-    const { key = null, headers = null } = given ?? {};
-    if (headers !== null) record.headers = copyHeaders(headers);
+    const { key = null, headers = null, createdMs } = given ?? {};
+    const { raw } = record as Partial<TypedRecord<unknown>>;
+    if (headers !== null) record.headers = copyHeaders(restoreHeaders(headers, raw));
+    if (createdMs === undefined && raw?.createdMs !== undefined) record.createdMs = raw.createdMs;
     const encodedKey = key === null ? null : handled(encodeWith(this.#codecs.key, "key", key));
     return andThen(value, (bytes) =>
       andThen(encodedKey, (keyBytes) => {
@@ -252,6 +254,18 @@ function encodeWith(
   return andThen(codec.encode(own), (encoded) =>
     check(place, encoded === own && own !== given ? encoded : copyIfBytes(place, encoded)),
   );
+}
+
+/**
+ * Takes the headers of a record that was read from its `raw`, unless the program has changed them.
+ * Their text lacks binary and null values, and repeated names.
+ */
+function restoreHeaders(given: object, raw: LogRecord | undefined): object {
+  if (raw?.headers === undefined || Array.isArray(given)) return given;
+  const read = headerTexts(raw);
+  const isKept = (name: string) => Object.hasOwn(read, name) && given[name as never] === read[name];
+  const changed = headersOf("headers", given).filter(({ name }) => !isKept(name));
+  return [...raw.headers.filter(({ name }) => isKept(name)), ...changed];
 }
 
 function copyHeaders(headers: object): RecordHeader[] {

@@ -199,11 +199,34 @@ test("ifMissing leaves a topic as it is, but not one whose name differs by case"
   });
 });
 
+test("a typed record that is appended again keeps its time, and the headers that were left alone", async () => {
+  const from = client.topic("original", { codec: "json" });
+  const to = client.topic("copied", { codec: "json" });
+  for (const name of ["original", "copied"]) await client.createTopic(name);
+  const headers = [
+    { name: "twice", value: "1" },
+    { name: "twice", value: "2" },
+    { name: "none", value: null },
+    { name: "binary", value: Buffer.from([255, 0]) },
+  ];
+  await from.append([{ key: "k", value: { id: 1 }, headers, createdMs: 1000 }]);
+  const [read] = await all(from.read());
+  if (read === undefined) throw new Error("no record");
+  const changed = { binary: read.headers["binary"], twice: "3" };
+  await to.append([read, { ...read, headers: changed, createdMs: 2000 }]);
+  const [same, other] = await all(to.raw.read());
+  expect([same?.createdMs, same?.headers]).toEqual([1000, read.raw.headers]);
+  const kept = [headers[3], { name: "twice", value: Buffer.from("3") }];
+  expect([other?.createdMs, other?.headers]).toEqual([2000, kept]);
+  await expect(to.append([read.raw])).rejects.toThrow("got bytes");
+});
+
 test("an unknown option or field of a record is refused, and nothing is stored", async () => {
   await client.createTopic("a");
   const end = await client.checkTail();
   const calls = {
     topic: () => client.append([{ value: "a" }], { topic: "orders" } as never),
+    vaule: () => client.append([{ vaule: "a" } as never]),
     Key: () => client.append([{ value: "a", Key: "k" } as never]),
     timestamp: () =>
       client.topic("a", { codec: "text" }).append([{ value: "a", timestamp: 1 } as never]),
