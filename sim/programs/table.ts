@@ -27,12 +27,15 @@ type Appended = TopicAppendResult | null;
 
 const VALUES = ["valid", "valid", "valid", "valid", "none", "none", "invalid"] as const;
 const OPTIONS = { attemptTimeoutMs: 250, timeoutMs: 3000 };
+/** This table leaves invalid values out. The others throw for them, as by default. */
+const TOLERANT = "far";
 const LOOK_MS = 25;
 const FILL_MS = 100;
 /** So many writes fill the segment that has the tombstones. */
 const FILLS = 4;
 /** It fills segments, so that compaction runs. */
 const PADDING = " ".repeat(200);
+const INVALID = `{${PADDING}`;
 
 export class Tables {
   readonly #environment: Environment;
@@ -111,7 +114,7 @@ export class Tables {
 
   #record(key: string, kind: (typeof VALUES)[number]): RecordInput {
     const write = `${++this.#writes}`;
-    const value = { valid: write + PADDING, invalid: `{${PADDING}`, none: null }[kind];
+    const value = { valid: write + PADDING, invalid: INVALID, none: null }[kind];
     return { key, value, headers: { write } };
   }
 
@@ -138,7 +141,8 @@ export class Tables {
   async #load(client: CairnClient, name: string): Promise<Watched> {
     const topic = client.topic<number>(this.#topic, { codec: "json" });
     const ends = [...this.#acknowledged];
-    const watched = { name, ends, table: await persist(() => client.table(topic)) };
+    const options = name === TOLERANT ? { onInvalid: () => undefined } : {};
+    const watched = { name, ends, table: await persist(() => client.table(topic, options)) };
     this.#look(watched);
     return watched;
   }
@@ -155,7 +159,7 @@ export class Tables {
   /** Also keeps a map by the table's changes alone, which must always equal the table. */
   async #keepLooking(watched: Watched): Promise<void> {
     const { name, table } = watched;
-    const told = new Map(table);
+    const told = readRows(table).rows;
     const fail = (but: string) =>
       report(this.#environment, "table-tells", `the table "${name}" of ${this.#topic}`, but);
     table.onChange(({ key, value, previous }) => {
@@ -164,14 +168,15 @@ export class Tables {
       else told.set(key, value);
     });
     for (; !this.#isOver; await sleep(LOOK_MS)) this.#look(watched);
-    for (const key of new Set([...told.keys(), ...table.keys()]))
-      if (told.get(key) !== table.get(key))
-        fail(`it has told of ${key} as ${told.get(key)}, and has ${table.get(key)}`);
+    const { rows } = readRows(table);
+    for (const key of new Set([...told.keys(), ...rows.keys()]))
+      if (told.get(key) !== rows.get(key))
+        fail(`it has told of ${key} as ${told.get(key)}, and has ${rows.get(key)}`);
   }
 
   #look({ name, table, ends }: Watched): void {
-    const rows = new Map(table);
-    const summary = `${ends} ${[...rows]}`;
+    const { rows, invalid } = readRows(table);
+    const summary = `${ends} ${[...rows]} ${[...invalid]}`;
     if (this.#sightings.findLast((each) => each.table === name)?.summary === summary) return;
     const atMs = performance.now();
     this.#environment.note?.(
@@ -181,6 +186,7 @@ export class Tables {
       table: name,
       atMs,
       rows,
+      invalid: name === TOLERANT && invalid.size === 0 ? undefined : invalid,
       ends: [...ends],
       writes: this.#writes,
       summary,
@@ -192,9 +198,24 @@ export class Tables {
     const logged = this.#environment.stage.history.loggedRecords(this.#topic);
     const writes = logged.map(({ key, value, headers, ...place }): TableWrite => {
       const number = Number(text(headers[0]?.value));
-      return { ...place, number, key: text(key), isValue: Number(text(value)) === number };
+      const [isValue, isInvalid] = [Number(text(value)) === number, text(value) === INVALID];
+      return { ...place, number, key: text(key), isValue, isInvalid };
     });
     for (const sighting of this.#sightings)
       maybeReport(this.#environment, checkSighting(sighting, writes));
   }
+}
+
+/** Reads each key of a table by itself, because one with an invalid value throws. */
+function readRows(table: Table<number>): { rows: Map<string, number>; invalid: Set<string> } {
+  const [rows, invalid] = [new Map<string, number>(), new Set<string>()];
+  for (const key of table.keys()) {
+    try {
+      rows.set(key, table.get(key) as number);
+    } catch (error) {
+      if (!(error instanceof CairnError) || error.code !== "malformed") throw error;
+      invalid.add(key);
+    }
+  }
+  return { rows, invalid };
 }

@@ -21,3 +21,15 @@ test.each<[string, number | undefined, number, number, string | undefined]>([
   const sighting = { table: "t", atMs: 0, rows, ends: [end], writes };
   expect(checkSighting(sighting, LOG)?.property).toBe(property);
 });
+
+test.each<[string, string[] | undefined, number, string | undefined]>([
+  ["throws for it", ["a"], 3, undefined],
+  ["leaves it out, as it was asked to", undefined, 3, undefined],
+  ["leaves it out unasked", [], 3, "table-true"],
+  ["throws before it was written", ["a"], 2, "table-true"],
+])("a value is invalid, and a table %s", (_, keys, end, property) => {
+  const log = LOG.map((write) => ({ ...write, isInvalid: !write.isValue }));
+  const invalid = keys && new Set(keys);
+  const sighting = { table: "t", atMs: 0, rows: new Map(), invalid, ends: [end], writes: end + 1 };
+  expect(checkSighting(sighting, log)?.property).toBe(property);
+});

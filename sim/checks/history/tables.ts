@@ -11,6 +11,8 @@ export interface TableWrite {
   readonly key: string;
   /** False for a tombstone, and for a value that does not decode. */
   readonly isValue: boolean;
+  /** True for a value that does not decode. */
+  readonly isInvalid?: boolean;
   readonly partition: number;
   readonly offset: number;
   readonly isTrimmed: boolean;
@@ -21,6 +23,8 @@ export interface Sighting {
   readonly table: string;
   readonly atMs: number;
   readonly rows: ReadonlyMap<string, number>;
+  /** The keys whose reads throw. Absent if the table leaves invalid values out. */
+  readonly invalid?: ReadonlySet<string> | undefined;
   /** It must have the records before these offsets, by partition. */
   readonly ends: readonly (number | undefined)[];
   /** How many writes had begun. */
@@ -29,21 +33,23 @@ export interface Sighting {
 
 /** `log` has each partition's records in order. */
 export function checkSighting(sighting: Sighting, log: readonly TableWrite[]): Finding | null {
-  const { table, atMs, rows, ends, writes } = sighting;
+  const { table, atMs, rows, invalid, ends, writes } = sighting;
   const byKey = Map.groupBy(log, ({ key }) => key);
-  for (const key of new Set([...byKey.keys(), ...rows.keys()])) {
+  const toShown = ({ isValue, isInvalid, number }: TableWrite) => {
+    if (isValue) return number;
+    return isInvalid && invalid !== undefined ? "invalid" : "none";
+  };
+  for (const key of new Set([...byKey.keys(), ...rows.keys(), ...(invalid ?? [])])) {
     const begun = (byKey.get(key) ?? []).filter(({ number }) => number <= writes);
     const due = begun.findLastIndex(({ partition, offset }) => offset < (ends[partition] ?? 0));
-    const [shown, possible] = [rows.get(key), begun.slice(Math.max(due, 0))];
-    const isTrue =
-      shown === undefined
-        ? due < 0 || possible.some(({ isValue, isTrimmed }) => !isValue || isTrimmed)
-        : possible.some(({ isValue, number }) => isValue && number === shown);
-    if (isTrue) continue;
-    const values = possible.map(({ isValue, number }) => (isValue ? number : "none"));
+    const shown = rows.get(key) ?? (invalid?.has(key) ? "invalid" : "none");
+    const possible = begun.slice(Math.max(due, 0));
+    const values = possible.map(toShown);
+    const mayLack = due < 0 || possible.some(({ isTrimmed }) => isTrimmed);
+    if (values.includes(shown) || (shown === "none" && mayLack)) continue;
     return violated(
       "table-true",
-      `at ${describeInstant(atMs * 1000)}, the table "${table}" has ${key} as ${shown ?? "none"}`,
+      `at ${describeInstant(atMs * 1000)}, the table "${table}" has ${key} as ${shown}`,
       `its topic allows: ${values.join(", ") || "none"}`,
     );
   }
