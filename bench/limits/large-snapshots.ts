@@ -97,8 +97,8 @@ async function catchesUp(members: Members, client: CairnClient, bytes: number): 
   const isRefused = () => members.hasSaid("it is too large to send");
   const isRestored = () => members.hasSaid(`size ${bytes}\n`, [absent]);
   await until("a member catches up", () => isRestored() || isRefused());
-  if (!isRefused() && !members.hasSaid("snapshot-received", [absent]))
-    throw new Error("a member has caught up without a snapshot");
+  // The notice follows the machine's own line, at the end of a long turn.
+  if (!isRefused()) await until("a snapshot", () => members.hasSaid("snapshot-received", [absent]));
   if ((await findTerm()) > term) throw new Error("the leader has changed during a transfer");
   return !isRefused();
 }
