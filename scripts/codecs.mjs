@@ -88,13 +88,17 @@ function docOf({ comment }, indent = "") {
 }
 
 /** The value CLEANUP_COMPACT of the enum Cleanup is "compact". */
-function enumText(type) {
+function wordOf(type, value) {
+  if (!(value in type.values)) fail(type, `it has no value ${value}`);
   const prefix = `${type.name.replace(/(?<=.)[A-Z]/g, "_$&").toUpperCase()}_`;
+  return JSON.stringify(value.replace(prefix, "").toLowerCase());
+}
+
+function enumText(type) {
   const words = Object.entries(type.values).map(([name, number], place) => {
     if (number !== place) fail(type, "its values must be numbered 0, 1, 2 and so on");
     const { same = name } = tagsOf(type, ["same"], type.comments[name]);
-    if (!(same in type.values)) fail(type, `it has no value ${same}`);
-    return JSON.stringify(same.replace(prefix, "").toLowerCase());
+    return wordOf(type, same);
   });
   const union = [...new Set(words)].join(" | ");
   return `${docOf(type)}export type ${type.name} = ${union};
@@ -137,7 +141,7 @@ function shapeOf(field) {
   const isList = field.repeated || field.map;
   const isOptional = !isList && !isChoice(field) && (isMessage || field.partOf !== null);
   const allowed = [isList && "max", isOptional && "omit", field.type === "uint64" && "clamp"];
-  const tags = tagsOf(field, allowed);
+  const tags = tagsOf(field, [...allowed, resolvedType instanceof protobuf.Enum && "same"]);
   if ("max" in tags && !/^[1-9]\d*$/.test(tags.max)) fail(field, "@max needs a number");
   const max = "max" in tags ? `, ${tags.max}` : "";
   if (field.map) {
@@ -164,13 +168,17 @@ function singleOf(field, tags) {
   }
   const type = resolvedType.name;
   if (resolvedType instanceof protobuf.Type) return { type, codec: `wire.nested(${id}, ${type})` };
-  return { type, codec: `wire.enumerated(${id}, "${field.name}", ${type})` };
+  const words = "same" in tags ? `${type}.with(0, ${wordOf(resolvedType, tags.same)})` : type;
+  return { type, codec: `wire.enumerated(${id}, "${field.name}", ${words})` };
 }
 
 function countsText(types) {
   const rows = types
     .flatMap((type) => type.fieldsArray ?? [])
-    .map((field) => [`${field.parent.name}.${field.name}`, tagsOf(field, ["max", "omit", "clamp"])])
+    .map((field) => [
+      `${field.parent.name}.${field.name}`,
+      tagsOf(field, ["max", "omit", "clamp", "same"]),
+    ])
     .filter(([, tags]) => "max" in tags)
     .map(([name, { max }]) => `  "${name}": ${max},`);
   return `/** The most items of each list that has a limit. */

@@ -36,7 +36,8 @@ function expected(type: protobuf.Type, theirs: Record<string, unknown>): unknown
       if (value === undefined || resolvedType === null) return value;
       if ("fieldsArray" in resolvedType) return expected(resolvedType, value as typeof theirs);
       const word = resolvedType.valuesById[value as number]?.replace(/^[A-Z]+_/, "").toLowerCase();
-      return resolvedType.name === "Consistency" && value === 0 ? "local" : (word ?? "malformed");
+      if (resolvedType.name !== "Consistency" || value !== 0) return word ?? "malformed";
+      return type.name === "FetchRequest" ? "local" : "linearizable";
     };
     const value = theirs[name];
     return [name, Array.isArray(value) && resolvedType ? value.map(convert) : convert(value)];
