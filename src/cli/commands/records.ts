@@ -31,7 +31,10 @@ export function addProduce(root: Command): void {
         ),
       )
       .addOption(
-        rare("--partition-by <WHAT>", "`line` or `key`, if a line of JSON names a partition [line]")
+        rare(
+          "--partition-by <WHAT>",
+          "`line` or `key`, if a line of JSON names another partition than its key selects",
+        )
           .choices(["line", "key"])
           .conflicts("partition"),
       )

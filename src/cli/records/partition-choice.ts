@@ -9,6 +9,9 @@ import { type PlaceFlags, placeFlagsOf } from "../hints.ts";
 const OLD_TOMBSTONE =
   'has an empty value without "isNull", which in an export of 0.7 deletes its key: add --empty-as-null, or "isNull": false to the line';
 
+const CHOICES =
+  "pass --partition-by key if the export had another number of partitions, or --partition-by line if its producers choose them in another way, as librdkafka does";
+
 export interface ChoiceFlags extends PlaceFlags {
   readonly partitionBy?: "line" | "key";
 }
@@ -27,18 +30,19 @@ export async function loadPartitionChoice(
   const { partitions, settings } = await client.describeTopic(topic, { signal });
   const count = partitions.length;
   const isCompacted = settings.cleanup !== "delete";
-  // In a compacted topic, the line's partition must match its key's. A key in two partitions would keep
-  // an old value, and the line does not say which one the producers use.
-  const mustAgree = isCompacted && flags.partitionBy === undefined;
+  // The line's partition must match its key's, unless a flag decides. Otherwise the records that
+  // producers append later may be in another partition: out of order, or not replacing an old value.
+  const mustAgree = flags.partitionBy === undefined;
   return ({ partition, key, value, isNull }) => {
     if (isCompacted && value.length === 0 && isNull === undefined) return OLD_TOMBSTONE;
     if (given !== undefined || flags.partitionBy === "key") return given;
     if (partition === undefined || count === 1) return undefined;
-    if (partition >= count)
-      return `names partition ${partition}, but ${topic} has only 0 to ${count - 1}: add partitions (or import all lines into an empty topic with --partition-by key, so that no key is split)`;
+    if (partition >= count) {
+      const other = mustAgree ? ", or pass --partition-by key" : "";
+      return `names partition ${partition}, but ${topic} has only 0 to ${count - 1}: add partitions${other}`;
+    }
     const ofKey = mustAgree && key ? partitionOfKey(Buffer.from(key), count) : partition;
     if (ofKey === partition) return partition;
-    const what = `names partition ${partition}, but its key selects ${ofKey} in the compacted topic ${topic}`;
-    return `${what}: choose as its writers do, with --partition-by key or --partition-by line`;
+    return `names partition ${partition}, but its key selects ${ofKey} in ${topic}: ${CHOICES}`;
   };
 }

@@ -28,7 +28,7 @@ test("an import keeps times and partitions, or refuses and names the way on", as
   const { stdout } = await run("consume --json --topic meters");
   const importTo = (flags: string) => run(`produce --from-json --topic ${flags}`, stdout);
   const stderr = expect.not.stringContaining("Warning");
-  expect(await importTo("copy")).toMatchObject({ code: 0, stderr });
+  expect(await importTo("copy --partition-by line")).toMatchObject({ code: 0, stderr });
   expect(await exported("copy")).toEqual(await exported("meters"));
 
   for (const topic of ["small", "table"]) {
@@ -40,6 +40,27 @@ test("an import keeps times and partitions, or refuses and names the way on", as
   }
   expect((await exported("small")).map(({ value }) => value)).toEqual(["0", "1", "2"]);
   expect(new Set((await exported("table")).map(({ partition }) => partition)).size).toBe(1);
+});
+
+test("an import into more partitions does not part a key from its later records", async () => {
+  for (const topic of ["two --partitions 2", "also-two --partitions 2", "five --partitions 5"])
+    await run(`topics create ${topic}`);
+  const keyed = Array.from({ length: 40 }, (_, n) => `key${n}=${n}\n`).join("");
+  const append = (topic: string) => run(`produce --topic ${topic} --key-separator =`, keyed);
+  await append("two");
+  const { stdout } = await run("consume --json --topic two");
+  const importTo = (flags: string) => run(`produce --from-json --topic ${flags}`, stdout);
+  expect(await importTo("also-two")).toMatchObject({ code: 0 });
+  expect(await exported("also-two")).toEqual(await exported("two"));
+
+  const { code, stderr } = await importTo("five");
+  expect([code, stderr]).toEqual([1, expect.stringContaining("--partition-by key")]);
+  const line = /line (\d+) names/.exec(stderr)?.[1];
+  expect(await importTo(`five --partition-by key --from-line ${line}`)).toMatchObject({ code: 0 });
+  await append("five");
+  const records = await exported("five");
+  const places = new Set(records.map(({ value, partition }) => `${value} ${partition}`));
+  expect([records.length, places.size]).toEqual([80, 40]);
 });
 
 test("an import does not turn the tombstones in an export of 0.7 into values", async () => {
