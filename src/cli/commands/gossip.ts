@@ -137,17 +137,21 @@ export function addKeys(root: Command): void {
       .option("--json", "one JSON object per member"),
   )
     .notes("Example:\n  cairn keys list")
-    .action(async (flags) => (await import("../gossip/keys.ts")).runKeys("list", undefined, flags));
+    .action(async (flags) => (await import("../gossip/keys.ts")).runKeys("list", flags));
   for (const [change, description] of Object.entries(KEY_CHANGES)) {
     const named = change as keyof typeof KEY_CHANGES;
     withCluster(
       keys
-        .command(`${change} [KEY]`)
+        .command(change)
+        // The usual error for an argument would print the key.
+        .allowExcessArguments()
         .summary(summaryOf(description))
         .description(`${description} It is read from standard input.`)
         .option("--json", "one JSON object per member"),
     )
       .notes(ROTATION)
-      .action(async (key, flags) => (await import("../gossip/keys.ts")).runKeys(named, key, flags));
+      .action(async (flags, { args }) =>
+        (await import("../gossip/keys.ts")).runKeys(named, flags, args),
+      );
   }
 }

@@ -3,7 +3,7 @@
 
 import { generateGossipKey } from "../../adapters/gossip/gossip-keyring.ts";
 import { CairnError } from "../../client/client.ts";
-import { EXIT } from "../../terminal/exit.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { readSecret } from "../../terminal/secret-input.ts";
 import { drawTable } from "../../terminal/table.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
@@ -26,16 +26,18 @@ export async function runGenerate(flags: { readonly json?: boolean }): Promise<v
   await printResult(flags, { key }, key);
 }
 
-/** `typed` is a key that was given as an argument. */
 export async function runKeys(
   action: KeyAction,
-  typed: string | undefined,
   flags: OutputFlags,
+  args: readonly string[] = [],
 ): Promise<void> {
+  if (args.length > 0) {
+    const why = "other users of this machine can see an argument, so nothing was changed";
+    const how = `give the key on standard input: \`echo $KEY | cairn keys ${action}\``;
+    throw new CommandError(`${why}; ${how}`, EXIT.usage);
+  }
   const target = findTarget(flags);
-  if (typed !== undefined)
-    printNote("warning: other users can see an argument; give the key on standard input instead");
-  const key = action === "list" ? "" : (typed ?? (await readSecret("key")));
+  const key = action === "list" ? "" : await readSecret("key");
   const { members } = await withClient(target, {}, (client) => client.status());
   const answers = await Promise.all(
     members.map(({ name, address }) => ask({ ...target, addresses: [address] }, name, action, key)),

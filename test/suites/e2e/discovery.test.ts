@@ -319,12 +319,15 @@ test("encrypted gossip gets a new key while all members run", async () => {
   }
   await untilMembers("n1", (rows) => rows.filter(({ gossip }) => gossip === "alive").length === 2);
   const keys = (...args: string[]) => cairn(["keys", ...args, ...as("n1")]);
-  expect(await keys("remove", first)).toMatchObject({ code: 1 });
-  for (const change of ["install", "use"]) {
-    const piped = await cairn(["keys", change, ...as("n1")], { input: `${second}\n` });
-    expect(piped).toMatchObject({ code: 0, stderr: "" });
-  }
-  expect(await keys("remove", first)).toMatchObject({ code: 0 });
+  const piped = (change: string, key: string) =>
+    cairn(["keys", change, ...as("n1")], { input: `${key}\n` });
+  expect(await piped("remove", first)).toMatchObject({ code: 1 });
+  const refused = await keys("install", second);
+  expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining("standard input") });
+  expect(refused.stderr + (await keys("list")).stdout).not.toContain(second);
+  for (const change of ["install", "use"])
+    expect(await piped(change, second)).toMatchObject({ code: 0, stderr: "" });
+  expect(await piped("remove", first)).toMatchObject({ code: 0 });
   const listed = await keys("list");
   expect(listed.stdout.split("\n")[1]).toBe(`${second}  2/2        2/2`);
   const rows = await membersSeenBy("n4");
