@@ -42,7 +42,7 @@ export interface ConnectOptions {
   readonly batchRecordsMax?: number;
   /** How long a batch that is not full waits for more appends, in milliseconds. Default 0. */
   readonly lingerMs?: number;
-  /** With more bytes of appends waiting, further ones fail with "overloaded". Default 64 MiB. */
+  /** With more bytes of appends waiting, further ones fail with "overloaded". One append counts for at most half of it. Default 64 MiB. */
   readonly queueBytesMax?: number;
   /** "gzip" compresses batches if that makes them smaller. Default "none". */
   readonly compression?: "none" | "gzip";

@@ -202,10 +202,28 @@ describe("a client", () => {
   test("refuses appends when too many bytes are waiting", async () => {
     await startServer("n1");
     const client = clientOf({ queueBytesMax: 1000 });
-    const first = client.append([{ value: new Uint8Array(900) }]);
-    const error = await errorOf(client.append([{ value: new Uint8Array(900) }]));
+    const append = () => client.append([{ value: new Uint8Array(400) }]);
+    const waiting = [append(), append()];
+    const error = await errorOf(append());
     expect([error.code, error.isOutcomeUnknown]).toEqual(["overloaded", false]);
-    expect(await first).toMatchObject({ offset: 0 });
+    expect(await Promise.all(waiting)).toMatchObject([{ offset: 0 }, { offset: 1 }]);
+    expect(await append()).toMatchObject({ offset: 2 });
+  });
+
+  test("lets small appends wait beside one above queueBytesMax, but not many of those", async () => {
+    await startServer("n1");
+    const client = clientOf({ queueBytesMax: 1000 });
+    const outcomesOf = (...sizes: number[]) =>
+      Promise.all(
+        sizes.map((size) =>
+          client.append([{ value: new Uint8Array(size) }]).then(
+            () => "appended",
+            ({ code }) => code,
+          ),
+        ),
+      );
+    expect(await outcomesOf(10, 5000, 10)).toEqual(["appended", "appended", "appended"]);
+    expect(await outcomesOf(5000, 5000, 5000)).toEqual(["appended", "appended", "overloaded"]);
   });
 
   test("refuses an empty list of addresses, and an append without records", async () => {

@@ -15,6 +15,7 @@ import {
   AppendQueue,
   NO_CONDITIONS,
   PendingAppend,
+  WaitingBytes,
 } from "../../src/client/appends/append-queue.ts";
 import { EncodedRecords } from "../../src/client/appends/encoded-records.ts";
 import { connect, type RecordInput } from "../../src/client/client.ts";
@@ -116,7 +117,7 @@ test("appends are joined only up to the headers that one request may have", () =
   const value = Buffer.from("1");
   const headers = Array.from({ length: 1024 }, () => ({ name: "h", value }));
   const records = new EncodedRecords([{ value, headers }]);
-  const queue = new AppendQueue({ bytes: 0 });
+  const queue = new AppendQueue(new WaitingBytes(Infinity));
   const waiter = { resolve: () => undefined, reject: () => undefined };
   for (let nth = 0; nth < 100; nth++)
     queue.push(new PendingAppend(records, NO_CONDITIONS, 0, 1, waiter));

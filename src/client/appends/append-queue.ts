@@ -4,7 +4,7 @@
 import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 import type { AppendResult } from "../calls.ts";
-import type { CairnError } from "../errors.ts";
+import { CairnError } from "../errors.ts";
 import type { EncodedRecords } from "./encoded-records.ts";
 import type { Fingerprint } from "./lost-records.ts";
 
@@ -141,8 +141,29 @@ export function bytesOf(records: readonly NewRecord[]): number {
 }
 
 /** The bytes of appends that wait in all queues of a client. */
-export interface WaitingBytes {
-  bytes: number;
+export class WaitingBytes {
+  readonly #bytesMax: number;
+  #counted = 0;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Why an append of this size may not wait; null if it may. */
+  refusal(bytes: number): CairnError | null {
+    if (this.#counted === 0 || this.#counted + this.#shareOf(bytes) <= this.#bytesMax) return null;
+    const what = `more than queueBytesMax, ${this.#bytesMax} bytes, of appends would be waiting`;
+    return new CairnError("overloaded", `${what}: await some first`);
+  }
+
+  count(bytes: number, sign: 1 | -1): void {
+    this.#counted += sign * this.#shareOf(bytes);
+  }
+
+  /** One append counts for at most half of the limit, so that a large one leaves room for others. */
+  #shareOf(bytes: number): number {
+    return Math.min(bytes, Math.max(1, Math.floor(this.#bytesMax / 2)));
+  }
 }
 
 export class AppendQueue {
@@ -219,7 +240,7 @@ export class AppendQueue {
 
   #count({ bytes, records, isConditional }: PendingAppend, sign: 1 | -1): void {
     this.#bytes += sign * bytes;
-    this.#waiting.bytes += sign * bytes;
+    this.#waiting.count(bytes, sign);
     this.#records += sign * records.count;
     this.#length += sign;
     if (isConditional) this.#conditional += sign;

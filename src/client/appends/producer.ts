@@ -27,7 +27,7 @@ import {
   Batch,
   NO_CONDITIONS,
   PendingAppend,
-  type WaitingBytes,
+  WaitingBytes,
 } from "./append-queue.ts";
 import { EncodedRecords } from "./encoded-records.ts";
 import {
@@ -98,13 +98,14 @@ export interface ProducerCounts {
 }
 
 /** What the producers of one client have in common. */
-export interface Totals extends WaitingBytes {
+export interface Totals {
+  readonly waiting: WaitingBytes;
   readonly counts: { -readonly [Name in keyof ProducerCounts]: number };
 }
 
-export function noTotals(): Totals {
+export function noTotals(queueBytesMax: number): Totals {
   const counts = { unknownOutcomes: 0, retries: 0, duplicates: 0, batches: 0, records: 0 };
-  return { bytes: 0, counts };
+  return { waiting: new WaitingBytes(queueBytesMax), counts };
 }
 
 const EPOCH_MAX = 0xffff_ffff;
@@ -145,7 +146,7 @@ export class Producer {
   readonly #acknowledged = new Acknowledged();
   #acknowledgedAt = 0;
   readonly #queue: AppendQueue;
-  readonly #totals: Totals;
+  readonly #waiting: WaitingBytes;
   readonly #topic: { readonly topic?: TopicTarget };
   /** Supplies id and epoch, if the producer appends in transactions. */
   readonly #transactions: { readonly stamp: TransactionStamp } | undefined;
@@ -169,9 +170,9 @@ export class Producer {
     transactions?: { readonly stamp: TransactionStamp },
   ) {
     this.#transactions = transactions;
-    this.#totals = totals;
+    this.#waiting = totals.waiting;
     this.counts = totals.counts;
-    this.#queue = new AppendQueue(totals);
+    this.#queue = new AppendQueue(totals.waiting);
     this.#topic = topic === undefined ? {} : { topic };
     this.#routes = routes;
     this.#options = options;
@@ -244,14 +245,7 @@ export class Producer {
     if (this.#closed !== null) return this.#closed;
     if (records.count === 0) return new CairnError("malformed", "append: at least one record");
     if (signal?.aborted === true) return ABORTED;
-    const waiting = this.#totals.bytes;
-    if (waiting > 0 && waiting + bytes > this.#options.queueBytesMax) {
-      return new CairnError(
-        "overloaded",
-        `${waiting} bytes of appends are waiting: await some first`,
-      );
-    }
-    return null;
+    return this.#waiting.refusal(bytes);
   }
 
   #abort(append: PendingAppend): void {

@@ -33,7 +33,6 @@ export interface TopicAppendPorts {
   readonly time: ClientTime;
   /** The bytes of all appends of the client that wait. */
   readonly waiting: WaitingBytes;
-  readonly queueBytesMax: number;
   describe(name: string): Promise<TopicDescription>;
   producerOf(topic: TopicTarget): Producer;
 }
@@ -94,20 +93,18 @@ export class TopicAppends {
   }
 
   async #lookedUp(records: readonly NewRecord[], signal: AbortSignal | undefined): Promise<Layout> {
-    const { waiting, queueBytesMax } = this.#ports;
+    const { waiting } = this.#ports;
     const bytes = bytesOf(records);
-    if (waiting.bytes > 0 && waiting.bytes + bytes > queueBytesMax) {
-      const what = `${waiting.bytes} bytes of appends are waiting: await some first`;
-      throw new CairnError("overloaded", what);
-    }
+    const refusal = waiting.refusal(bytes);
+    if (refusal !== null) throw refusal;
     this.#waiting++;
-    waiting.bytes += bytes;
+    waiting.count(bytes, 1);
     try {
       // Every append gets a signal: one without a signal would overtake those with one.
       return await unlessAborted(this.#fetchLayout(), signal ?? NEVER);
     } finally {
       this.#waiting--;
-      waiting.bytes -= bytes;
+      waiting.count(bytes, -1);
       if (this.#waiting === 0) this.#lookup = null;
     }
   }
