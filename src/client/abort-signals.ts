@@ -122,8 +122,8 @@ export const SAME_SIGNAL_MS = 1000;
 export function stopperOf(
   given: AbortSignal | undefined,
   processSignals: readonly string[],
+  stop = new AbortController(),
 ): AbortController {
-  const stop = new AbortController();
   const settled = given && onAbort(given, () => stop.abort());
   const removers = processSignals.map((name) =>
     onProcessSignal(name, () => {

@@ -135,9 +135,9 @@ export class ConsumerGroup {
   ): RunningWorker;
   work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): RunningWorker {
     const status = new WorkerStatus(this.name);
-    const ended = this.#work(topics, handler, options ?? {}, status).finally(() =>
-      status.stopped(),
-    );
+    const ended = this.#client.workers
+      .run((stop) => this.#work(topics, handler, options ?? {}, status, stop))
+      .finally(() => status.stopped());
     return Object.defineProperties(ended, {
       isReady: { get: () => status.isReady() },
       state: { get: () => status.state },
@@ -152,6 +152,7 @@ export class ConsumerGroup {
     handler: Handler<never>,
     options: WorkOptions,
     status: WorkerStatus,
+    stop: AbortController,
   ): Promise<void> {
     const { name: group } = this;
     const { names, decoders } = sourcesOf("work: topics", [topics].flat());
@@ -167,8 +168,7 @@ export class ConsumerGroup {
     const { recordsMax, ...terms } = termsOf("work", group, names, options);
     const calls = new RemoteGroup(this.#client, group, "work", options);
     const clock = memberClock(this.#client.time);
-    const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
-    const { signal } = stop;
+    const { signal } = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn, stop);
     const client = this.#client;
     // `deadLetter` needs retry topics too, because replayed letters return through one.
     const hasRetries = retryDelaysMs !== undefined || deadLetter !== undefined;
@@ -363,7 +363,7 @@ export async function findOffsets(
   );
 }
 
-/** Ends a worker's member if the client is closed before the worker has ended. */
+/** Ends a worker's member if the client is destroyed before the worker has ended. */
 function endAtClose(
   { closers }: GroupClient,
   member: GroupMember<LogRecord>,
