@@ -22,12 +22,14 @@ const PADDING = ".".repeat(1000);
 
 const folder = useFolder();
 useProgram();
-const addresses = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
+/** The first three found the cluster, and the others are added for a while. */
+const places = (await findFreePorts(6)).map((port) => `127.0.0.1:${port}`);
+const addresses = places.slice(0, 3);
 const certs = path.join(folder, "certs");
 await cairn(["certs", "init", "--dir", certs]);
 await cairn(["certs", "client", "root", "--dir", certs]);
-for (const name of ["n0", "n1", "n2"])
-  await cairn(["certs", "node", name, "--dir", certs, "--host", "127.0.0.1"]);
+for (const place of places.keys())
+  await cairn(["certs", "node", `n${place}`, "--dir", certs, "--host", "127.0.0.1"]);
 const pem = (name: string) => readFileSync(path.join(certs, `${name}.pem`));
 const credentials = { ca: pem("ca"), cert: pem("root-client"), key: pem("root-client-key") };
 const client = connect({ addresses, credentials, timeoutMs: 2 * MINUTE });
@@ -40,6 +42,9 @@ const oldClient: typeof client = released?.connect({
 });
 afterAll(() => oldClient?.close());
 
+const admin = (...args: string[]) =>
+  cairn(["admin", ...args, "--certs-dir", certs, "--addr", addresses.join()]);
+
 class Member {
   readonly name: string;
   readonly address: string;
@@ -48,12 +53,13 @@ class Member {
 
   constructor(place: number) {
     this.name = `n${place}`;
-    this.address = addresses[place] as string;
+    this.address = places[place] as string;
     this.directory = path.join(folder, this.name);
   }
 
   start(program: readonly string[]): Running {
-    const peers = addresses.map((address, place) => `n${place}=${address}`).join();
+    const founders = addresses.map((address, place) => `n${place}=${address}`);
+    const peers = [...new Set([...founders, `${this.name}=${this.address}`])].join();
     const args = [
       ...program,
       ...[`--node-name=${this.name}`, `--data-dir=${this.directory}`, `--peers=${peers}`],
@@ -74,15 +80,7 @@ class Member {
     await until(async () => {
       await sleep(3000);
       expect(this.process?.child.exitCode, this.process?.output).toBeNull();
-      await cairn([
-        "admin",
-        "transfer",
-        this.name,
-        "--certs-dir",
-        certs,
-        "--addr",
-        addresses.join(),
-      ]);
+      await admin("transfer", this.name);
       return (await this.status())?.role === "leader";
     }, 2 * MINUTE);
   }
@@ -203,6 +201,22 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
     await until(async () => (await levels()).every((level) => level === 5), MINUTE);
     await members[1].lead();
     await expectProgress();
+  });
+
+  test.each([
+    ["a new member under an old leader", NEW, members[1], new Member(3)],
+    ["an old member under a new leader", OLD, members[0], new Member(4)],
+    ["a new member under a new leader", NEW, members[0], new Member(5)],
+  ])("meanwhile adds %s, which can lead at level 5", async (_, program, leader, added) => {
+    await leader.lead();
+    added.start(program);
+    expect(await admin("add", added.name, added.address)).toMatchObject({ code: 0 });
+    await added.lead();
+    await expectProgress();
+    expect([...(await levels()), (await added.status())?.featureLevel]).toEqual([5, 5, 5, 5]);
+    await leader.lead();
+    expect(await admin("remove", added.name, "--yes")).toMatchObject({ code: 0 });
+    await added.stop();
   });
 
   test("goes on to the other members, and back to the previous release", async () => {
