@@ -1,6 +1,6 @@
 // Reads of what the asked member does not have yet.
 
-import { Client, credentials } from "@grpc/grpc-js";
+import { Client, credentials, status } from "@grpc/grpc-js";
 import { expect, onTestFinished, test } from "vitest";
 import { FetchRequest } from "../../src/api/proto/generated/messages.ts";
 import { RPC } from "../../src/api/proto/rpcs.ts";
@@ -70,6 +70,10 @@ test("a gRPC call without a consistency gets no stale answer from a member that 
   cluster.isolate(cluster.names[nth] as string);
   await cluster.client.append([{ value: "1" }]);
   expect(await answered(false)).toBe(0);
+  const withoutDeadline = await new Promise((resolve) =>
+    grpc.makeUnaryRequest(RPC.Read.path, same, same, Buffer.alloc(0), resolve),
+  );
+  expect(withoutDeadline).toMatchObject({ code: status.UNAVAILABLE });
   await until(async () => (await answered(true)) === calls.length);
   cluster.heal();
   await until(async () => (await answered(false)) === calls.length);

@@ -9,6 +9,7 @@ import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type Login } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
+import { NO_LEADER } from "../../api/service/node-requests.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
@@ -266,10 +267,8 @@ export class RestServer {
   /** Makes every read linearizable: it sees all that was acknowledged before it, or fails. */
   async #catchUpToRead(caller: Caller): Promise<Fault | null> {
     const fault = await this.#service.node.freshen(caller, "linearizable");
-    // Report both as an unknown leader. Any member serves reads, so the client should retry, not be
-    // redirected.
-    const isUnconfirmed = fault?.code === "not-leader" || fault?.code === "deadline-exceeded";
-    return isUnconfirmed ? { code: "not-leader", leader: null, address: null } : fault;
+    // Any member serves reads, so the client should retry, not be redirected.
+    return fault?.code === "not-leader" ? NO_LEADER : fault;
   }
 
   /** Null for a client with a certificate. */

@@ -59,6 +59,7 @@ export type Fetched = { readonly kind: "fetched" } & PartitionEntries;
 export const NO_TIMEOUT: Micros = Number.POSITIVE_INFINITY as Micros;
 /** Even if the client's deadline is later. */
 const TAIL_TIMEOUT_MAX: Micros = millis(600_000);
+export const NO_LEADER: Fault = { code: "not-leader", leader: null, address: null };
 /** How long a read past this member's end waits for it to catch up. */
 const CATCH_UP_MAX: Micros = millis(1000);
 /** The node has not opened its log yet. */
@@ -374,7 +375,8 @@ export class NodeRequests {
   async freshen(caller: Caller, consistency: Consistency): Promise<Fault | null> {
     if (consistency === "linearizable") {
       const tail = await this.tail(caller);
-      if (tail.kind === "fault") return tail.fault;
+      if (tail.kind === "fault")
+        return tail.fault.code === "deadline-exceeded" ? NO_LEADER : tail.fault;
     }
     if (consistency !== "leader" && this.raft()?.role === "leader") return null;
     const status = this.status();

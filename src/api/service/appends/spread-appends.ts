@@ -67,7 +67,6 @@ interface Layout {
 const ATTEMPTS_MAX = 3;
 /** About what a decoded record takes besides its bytes. */
 const RECORD_OBJECT_BYTES = 200;
-const NO_LEADER: Fault = { code: "not-leader", leader: null, address: null };
 const BUSY: Fault = {
   code: "overloaded",
   what: "bytes of appends in flight",
@@ -121,8 +120,7 @@ export class SpreadAppends {
     // A follower may not know yet that the topic was replaced, or has got more partitions.
     const consistency = this.#ports.node.raft()?.role === "leader" ? "local" : "linearizable";
     const answer = await this.#ports.topics.list(caller, { name, consistency });
-    if (answer.kind === "fault")
-      return answer.fault.code === "deadline-exceeded" ? NO_LEADER : answer.fault;
+    if (answer.kind === "fault") return answer.fault;
     const [topic] = answer.topics;
     if (topic === undefined) return { code: "unknown-topic", topic: name };
     return { id: id ?? topic.id, partitions: topic.partitions.length };
