@@ -10,7 +10,13 @@ const OLD_TOMBSTONE =
   'has an empty value without "isNull", which in an export of 0.7 deletes its key: add --empty-as-null, or "isNull": false to the line';
 
 const CHOICES =
-  "pass --partition-by key if the export had another number of partitions, or --partition-by line if its producers choose them in another way, as librdkafka does";
+  "pass --partition-by key if the export had another number of partitions, or --partition-by line if it had as many, and its producers name partitions or use librdkafka";
+
+const OUTDATED =
+  "would replace a newer value of its key, which the export has in another partition: sort all lines with `jq -cs 'sort_by(.time, .ts)[]'`, and import them again";
+
+const KEYS_BYTES_MAX = 32 * 1024 * 1024;
+const KEY_OVERHEAD_BYTES = 160;
 
 export interface ChoiceFlags extends PlaceFlags {
   readonly partitionBy?: "line" | "key";
@@ -33,16 +39,40 @@ export async function loadPartitionChoice(
   // The line's partition must match its key's, unless a flag decides. Otherwise the records that
   // producers append later may be in another partition: out of order, or not replacing an old value.
   const mustAgree = flags.partitionBy === undefined;
-  return ({ partition, key, value, isNull }) => {
+  const isMerging = given !== undefined || flags.partitionBy === "key" || count === 1;
+  const keys = isCompacted && isMerging ? new MergedKeys() : null;
+  return (record) => {
+    const { partition, key, value, isNull } = record;
     if (isCompacted && value.length === 0 && isNull === undefined) return OLD_TOMBSTONE;
-    if (given !== undefined || flags.partitionBy === "key") return given;
-    if (partition === undefined || count === 1) return undefined;
+    if (keys?.isOutdated(record) === true) return OUTDATED;
+    if (isMerging || partition === undefined) return given;
     if (partition >= count) {
-      const other = mustAgree ? ", or pass --partition-by key" : "";
-      return `names partition ${partition}, but ${topic} has only 0 to ${count - 1}: add partitions${other}`;
+      const other = mustAgree ? "pass --partition-by key, or " : "";
+      return `names partition ${partition}, but ${topic} has only 0 to ${count - 1}: ${other}import all lines into a new topic with as many partitions as the export had`;
     }
     const ofKey = mustAgree && key ? partitionOfKey(Buffer.from(key), count) : partition;
     if (ofKey === partition) return partition;
     return `names partition ${partition}, but its key selects ${ofKey} in ${topic}: ${CHOICES}`;
   };
+}
+
+/**
+ * Finds keys that the export has in several partitions, as after its topic got more of them. It
+ * remembers only the first keys, because such a change moves a large share of all keys.
+ */
+class MergedKeys {
+  readonly #last = new Map<string, readonly [partition: number, timeMs: number]>();
+  #bytes = 0;
+
+  /** Whether the record would replace a newer one that came from another partition. */
+  isOutdated({ key, partition = 0, createdMs }: PlacedRecord): boolean {
+    if (key == null || createdMs === undefined) return false;
+    const name = Buffer.from(key).toString("latin1");
+    const last = this.#last.get(name);
+    if (last === undefined) this.#bytes += name.length + KEY_OVERHEAD_BYTES;
+    else if (last[0] !== partition && last[1] > createdMs) return true;
+    if (last !== undefined || this.#bytes <= KEYS_BYTES_MAX)
+      this.#last.set(name, [partition, createdMs]);
+    return false;
+  }
 }

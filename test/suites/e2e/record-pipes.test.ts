@@ -63,6 +63,25 @@ test("an import into more partitions does not part a key from its later records"
   expect([records.length, places.size]).toEqual([80, 40]);
 });
 
+test("an import that merges a key's partitions does not put its old value last", async () => {
+  await run("topics create merged --partitions 3 --cleanup compact");
+  await run("topics create single --cleanup compact");
+  const lineOf = (partition: number, time: string, value: string) =>
+    `${JSON.stringify({ partition, time: `2026-01-0${time}T00:00:00Z`, key: "k", value })}\n`;
+  // Within one partition the order counts, whatever the times are.
+  const [old, late, newest] = [
+    lineOf(1, "1", "old"),
+    lineOf(0, "3", "late"),
+    lineOf(0, "2", "new"),
+  ];
+  for (const flags of ["merged --partition-by key", "single"]) {
+    const importOf = (...lines: string[]) => run(`produce --from-json -t ${flags}`, lines.join(""));
+    const stderr = expect.stringMatching(/line 3 would replace a newer value.*sort/);
+    expect(await importOf(late, newest, old)).toMatchObject({ code: 1, stderr });
+    expect(await importOf(old, late, newest)).toMatchObject({ code: 0 });
+  }
+});
+
 test("an import does not turn the tombstones in an export of 0.7 into values", async () => {
   await run("topics create prices --cleanup compact");
   const lines = ["1", ""].map((value) => `${JSON.stringify({ partition: 0, key: "a", value })}\n`);
