@@ -116,7 +116,7 @@ const ROTATION = `Example, a rotation:
   NEW=$(cairn keys generate)
   echo $NEW | cairn keys install
   echo $NEW | cairn keys use
-  echo $OLD | cairn keys remove`;
+  echo $OLD | cairn keys remove  # keys list shows it`;
 
 export function addKeys(root: Command): void {
   const keys = root

@@ -19,6 +19,7 @@ interface Answer {
   readonly keys: readonly string[];
   /** Why it failed, or null. */
   readonly trouble: string | null;
+  readonly code?: CairnError["code"];
 }
 
 export async function runGenerate(flags: { readonly json?: boolean }): Promise<void> {
@@ -39,13 +40,37 @@ export async function runKeys(
   const target = findTarget(flags);
   const key = action === "list" ? "" : await readSecret("key");
   const { members } = await withClient(target, {}, (client) => client.status());
-  const answers = await Promise.all(
-    members.map(({ name, address }) => ask({ ...target, addresses: [address] }, name, action, key)),
-  );
+  const askAll = (what: KeyAction, about: string) =>
+    Promise.all(
+      members.map(({ name, address }) =>
+        ask({ ...target, addresses: [address] }, name, what, about),
+      ),
+    );
+  if (action === "use" || action === "remove") checkMembers(action, key, await askAll("list", ""));
+  const answers = await askAll(action, key);
   await printResult(flags, answers, drawKeys(answers));
   const troubled = answers.filter(({ trouble }) => trouble !== null);
   for (const { name, trouble } of troubled) printNote(`${name}: ${trouble}`);
   if (troubled.length > 0) process.exitCode = EXIT.failed;
+}
+
+/** Refuses a change after which some members could not read the gossip of others. */
+function checkMembers(action: "use" | "remove", key: string, answers: readonly Answer[]): void {
+  const obstacles = answers.flatMap(({ name, keys, trouble, code }) => {
+    // It has no encrypted gossip.
+    if (code === "change-refused") return [];
+    if (trouble !== null) return [`${name}: ${trouble}`];
+    if (action === "use" && !keys.includes(key))
+      return [`${name} does not have the key: run \`cairn keys install\` first`];
+    if (action === "remove" && keys[0] === key)
+      return [`${name} encrypts with the key: run \`cairn keys use\` with another one first`];
+    return [];
+  });
+  if (obstacles.length > 0)
+    throw new CommandError([
+      ...obstacles,
+      "nothing was changed, because a member might be cut off; start or remove any that is down",
+    ]);
 }
 
 async function ask(target: Target, name: string, action: KeyAction, key: string): Promise<Answer> {
@@ -54,7 +79,7 @@ async function ask(target: Target, name: string, action: KeyAction, key: string)
     return { name, keys: await client.gossipKeys(action, key), trouble: null };
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
-    return { name, keys: [], trouble: `${error.message} [${error.code}]` };
+    return { name, keys: [], trouble: `${error.message} [${error.code}]`, code: error.code };
   } finally {
     client.destroy();
   }

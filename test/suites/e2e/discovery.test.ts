@@ -325,6 +325,8 @@ test("encrypted gossip gets a new key while all members run", async () => {
   const refused = await keys("install", second);
   expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining("standard input") });
   expect(refused.stderr + (await keys("list")).stdout).not.toContain(second);
+  const untouched = { code: 1, stderr: expect.stringContaining("nothing was changed") };
+  expect(await piped("use", second)).toMatchObject(untouched);
   for (const change of ["install", "use"])
     expect(await piped(change, second)).toMatchObject({ code: 0, stderr: "" });
   expect(await piped("remove", first)).toMatchObject({ code: 0 });
@@ -332,4 +334,9 @@ test("encrypted gossip gets a new key while all members run", async () => {
   expect(listed.stdout.split("\n")[1]).toBe(`${second}  2/2        2/2`);
   const rows = await membersSeenBy("n4");
   expect(rows.filter(({ gossip }) => gossip === "alive").map(({ id }) => id)).toEqual(voters);
+
+  expect(await piped("install", first)).toMatchObject({ code: 0 });
+  await end("n4", "SIGKILL");
+  expect(await piped("use", first)).toMatchObject(untouched);
+  expect((await keys("list")).stdout).toContain(`${second}  1/2        1/2`);
 });
