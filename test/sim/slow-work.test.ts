@@ -435,19 +435,21 @@ describe("the library", () => {
     }),
   );
 
-  test(
-    "says whether a worker is ready, and leaves the group at close",
+  test.each([
+    ["close", undefined],
+    ["destroy", "closed"],
+  ] as const)("says whether a worker is ready, and leaves the group at %s", (end, outcome) =>
     calm(async (client, _, { connect }) => {
       await fill(client, 1, 1);
       const own = connect();
       const worker = own.group("g").work("jobs", () => null);
       expect(worker.isReady).toBe(false);
       await until(() => worker.isReady);
-      own.close();
-      expect([worker.isReady, await worker.catch(({ code }) => code)]).toEqual([false, "closed"]);
+      own[end]();
+      expect([worker.isReady, await worker.catch(({ code }) => code)]).toEqual([false, outcome]);
       await sleep(1000);
       expect((await client.group("g").describe()).members).toEqual([]);
-    }),
+    })(),
   );
 
   test.each(["close", Symbol.asyncDispose] as const)("waits for pending appends at %s", (end) =>

@@ -110,10 +110,10 @@ export class ConsumerGroup {
 
   /**
    * Calls `handler` for each record of these topics, together with all other processes of the
-   * group, and commits the record when the handler has returned. Resolves after a stop. Rejects
+   * group, and commits the record when the handler has returned. Resolves after a stop or `close`. Rejects
    * with the handler's error if a record still fails after its retries and there is no `deadLetter`
    * topic. Rejects with "malformed" for an unknown or invalid option, and with "closed" if the
-   * client is closed first.
+   * client is destroyed first.
    *
    * ```ts
    * await client.group("printer").work("payments", (record) => console.log(record.text()), {

@@ -5,8 +5,6 @@ import type { CairnError } from "../errors.ts";
 export class OpenWorkers {
   /** The promise of each worker, by the controller that stops it. */
   readonly #running = new Map<AbortController, Promise<void>>();
-  /** Those that `stop` has ended, and their own program had not. */
-  readonly #interrupted = new WeakSet<AbortController>();
   #closed: CairnError | null = null;
 
   get hasOpen(): boolean {
@@ -20,16 +18,12 @@ export class OpenWorkers {
     const ended = work(stop);
     this.#running.set(stop, ended);
     await ended.finally(() => this.#running.delete(stop));
-    if (this.#interrupted.has(stop)) throw this.#closed;
   }
 
-  /** Resolves when all have ended. Those that were not stopping yet then reject with `closed`. */
+  /** Resolves when all have ended. Later workers reject with `closed`. */
   async stop(closed: CairnError): Promise<void> {
     this.#closed = closed;
-    for (const stop of this.#running.keys()) {
-      if (!stop.signal.aborted) this.#interrupted.add(stop);
-      stop.abort();
-    }
+    for (const stop of this.#running.keys()) stop.abort();
     await Promise.allSettled(this.#running.values());
   }
 }

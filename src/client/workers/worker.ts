@@ -147,7 +147,10 @@ export class Worker {
     if (this.#running === 0) return;
     const { batchTimeoutMs, emitWarning } = this.#parts;
     const what = `is stopping, and waits for its handler for up to batchTimeoutMs, ${batchTimeoutMs} ms`;
-    emitWarning("CAIRN_SLOW_STOP", `${what}; a handler that awaits its own \`work\` never ends`);
+    emitWarning(
+      "CAIRN_SLOW_STOP",
+      `${what}; a handler that awaits its own \`work\`, or \`close\`, waits for itself`,
+    );
   }
 
   get #hasSlot(): boolean {

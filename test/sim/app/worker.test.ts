@@ -27,31 +27,33 @@ test(
   }),
 );
 
-test.each([
-  ["alone", "closed"],
-  ["just after its signal", "resolved"],
-])("closing the client %s lets the worker finish and commit its record", (when, outcome) =>
-  calm(async (client, stop, { connect }) => {
-    await fill(client, 1, 100);
-    const own = connect();
-    const begun: number[] = [];
-    const handle = async ({ offset }: { offset: number }) => {
-      begun.push(offset);
-      await sleep(1000);
-      await own.append([{ value: `${offset}` }]);
-    };
-    const options = { signal: stop.signal, commitIntervalMs: 60_000 };
-    const codeOf = (worker: Promise<void>) =>
-      worker.then(() => "resolved").catch(({ code }) => code);
-    const ended = codeOf(own.group("g").work("jobs", handle, options));
-    await until(() => begun.length === 5);
-    if (when !== "alone") stop.abort();
-    const closed = own.close();
-    expect(await codeOf(own.group("late").work("jobs", handle))).toBe("closed");
-    await closed;
-    expect([await ended, begun]).toEqual([outcome, numbers(5)]);
-    expect([await client.group("g").committed("jobs"), await client.checkTail()]).toEqual([[5], 5]);
-  })(),
+test.each(["alone", "just after its signal"])(
+  "closing the client %s lets the worker finish and commit its record",
+  (when) =>
+    calm(async (client, stop, { connect }) => {
+      await fill(client, 1, 100);
+      const own = connect();
+      const begun: number[] = [];
+      const handle = async ({ offset }: { offset: number }) => {
+        begun.push(offset);
+        await sleep(1000);
+        await own.append([{ value: `${offset}` }]);
+      };
+      const options = { signal: stop.signal, commitIntervalMs: 60_000 };
+      const codeOf = (worker: Promise<void>) =>
+        worker.then(() => "resolved").catch(({ code }) => code);
+      const ended = codeOf(own.group("g").work("jobs", handle, options));
+      await until(() => begun.length === 5);
+      if (when !== "alone") stop.abort();
+      const closed = own.close();
+      expect(await codeOf(own.group("late").work("jobs", handle))).toBe("closed");
+      await closed;
+      expect([await ended, begun]).toEqual(["resolved", numbers(5)]);
+      expect([await client.group("g").committed("jobs"), await client.checkTail()]).toEqual([
+        [5],
+        5,
+      ]);
+    })(),
 );
 
 test(
@@ -64,11 +66,11 @@ test(
       isStuck = offset === 1;
       if (isStuck) await sleep(60_000, null, { signal: lost });
     });
-    const ended = worker.catch(({ code }) => code);
     await until(() => isStuck);
     const began = Date.now();
     await own.close();
-    expect([Math.round((Date.now() - began) / 1000), await ended]).toEqual([4, "closed"]);
+    expect(Math.round((Date.now() - began) / 1000)).toBe(4);
+    await worker;
     expect(await client.group("g").committed("jobs")).toEqual([1]);
   }),
 );
