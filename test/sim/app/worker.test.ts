@@ -34,6 +34,7 @@ test.each(["alone", "just after its signal"])(
       await fill(client, 1, 100);
       const own = connect();
       const begun: number[] = [];
+      const warned = warnings();
       const handle = async ({ offset }: { offset: number }) => {
         begun.push(offset);
         await sleep(1000);
@@ -48,7 +49,7 @@ test.each(["alone", "just after its signal"])(
       const closed = own.close();
       expect(await codeOf(own.group("late").work("jobs", handle))).toBe("closed");
       await closed;
-      expect([await ended, begun]).toEqual(["resolved", numbers(5)]);
+      expect([await ended, begun, warned]).toEqual(["resolved", numbers(5), []]);
       expect([await client.group("g").committed("jobs"), await client.checkTail()]).toEqual([
         [5],
         5,
@@ -61,6 +62,7 @@ test(
   calm(async (client, _, { connect }) => {
     await fill(client, 1, 3);
     const own = connect({ timeoutMs: 4000 });
+    const warned = warnings();
     let isStuck = false;
     const worker = own.group("g").work("jobs", async ({ offset }, { lost }) => {
       isStuck = offset === 1;
@@ -71,6 +73,8 @@ test(
     await own.close();
     expect(Math.round((Date.now() - began) / 1000)).toBe(4);
     await worker;
+    await until(() => warned.length > 0);
+    expect(warned).toEqual(["CAIRN_PARTITIONS_LOST"]);
     expect(await client.group("g").committed("jobs")).toEqual([1]);
   }),
 );
