@@ -17,6 +17,7 @@ function judge({
   lastIndex = 9,
   /** Of a third member. */
   otherLastIndex = 9,
+  isOtherOutside = false,
   isTombstone = false,
   notices = [] as [string, number][],
 }) {
@@ -59,6 +60,7 @@ function judge({
     else checker.noticed(n1, { what } as never);
   }
   stage.now = END_MS * 1000;
+  if (isOtherOutside) checker.nodeLeftOutside(members.pop() as never);
   checker.healed();
   return found;
 }
@@ -75,6 +77,7 @@ test.each([
     "it is a tombstone, and another member awaits a snapshot",
     { ...OTHER_AWAITS, isTombstone: true },
   ],
+  ["that member then fails for good", { ...OTHER_AWAITS, isTombstone: true, isOtherOutside: true }],
 ])("work may wait if %s", (_, situation) => {
   expect(judge(situation as never)).toEqual([]);
 });
@@ -84,6 +87,10 @@ test.each([
   ["the record is replaced", { settings: COMPACTED }],
   ["it is a tombstone", { settings: COMPACTED, isTombstone: true }],
   ["the record is replaced, and another member awaits a snapshot", OTHER_AWAITS],
+  [
+    "it is a tombstone, and a member that had caught up fails for good",
+    { ...OTHER_AWAITS, otherLastIndex: 9, isTombstone: true, isOtherOutside: true },
+  ],
   ["a long backup has ended", { notices: [BEGAN, ["backup-ended", 30_000]] }],
   ["a restart has ended a long backup", { notices: [BEGAN, ["restart", 30_000]] }],
   ["a backup has just begun", { notices: [["backup-began", END_MS - 1000]] }],

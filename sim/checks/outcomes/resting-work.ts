@@ -34,10 +34,16 @@ export class RestingWork extends Outcome {
   readonly #starts = new Map<Computer, number>();
   /** When each running backup began, in ms. */
   readonly #backups = new Map<Computer, number>();
+  /** Whether a node awaited a snapshot until it failed for good, just before the judgement. */
+  #outsiderAwaitedSnapshot = false;
 
   nodeStarted(node: Computer): void {
     this.#starts.set(node, (this.#starts.get(node) ?? 0) + 1);
     this.#backups.delete(node);
+  }
+
+  nodeLeftOutside(node: Computer): void {
+    this.#outsiderAwaitedSnapshot ||= this.#awaitsSnapshot(node);
   }
 
   noticed(node: Computer, { what }: Notice): void {
@@ -106,7 +112,9 @@ export class RestingWork extends Outcome {
     if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
     // Tombstones wait for all members.
-    const tombstonesWait = this.truth.members.some((member) => this.#awaitsSnapshot(member));
+    const tombstonesWait =
+      this.#outsiderAwaitedSnapshot ||
+      this.truth.members.some((member) => this.#awaitsSnapshot(member));
     const end = old.at(-1)?.offset ?? 0;
     const records = this.truth.contents.of(partition).filter(({ offset }) => offset <= end);
     const latest = new Map(records.map((record) => [record.key?.join(), record]));
