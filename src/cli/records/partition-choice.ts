@@ -12,7 +12,7 @@ const OLD_TOMBSTONE =
 const CHOICES =
   "pass --partition-by key if the export had another number of partitions, or --partition-by line if it had as many, and its producers name partitions or use librdkafka";
 
-const OUTDATED =
+export const OUTDATED =
   "would replace a newer value of its key, which the export has in another partition: sort all lines with `jq -cs 'sort_by(.time, .ts)[]'`, and import them again";
 
 const KEYS_BYTES_MAX = 32 * 1024 * 1024;

@@ -76,7 +76,9 @@ test("an import that merges a key's partitions does not put its old value last",
   ];
   for (const flags of ["merged --partition-by key", "single"]) {
     const importOf = (...lines: string[]) => run(`produce --from-json -t ${flags}`, lines.join(""));
-    const stderr = expect.stringMatching(/line 3 would replace a newer value.*sort/);
+    const stderr = expect.stringMatching(
+      /line 3 would replace a newer value.*sort.*are in the log$/m,
+    );
     expect(await importOf(late, newest, old)).toMatchObject({ code: 1, stderr });
     expect(await importOf(old, late, newest)).toMatchObject({ code: 0 });
   }
