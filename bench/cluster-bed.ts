@@ -9,6 +9,7 @@ import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import type { Client } from "@grpc/grpc-js";
+import { projectFile } from "../src/adapters/project-files.ts";
 import { Malformed } from "../src/api/proto/fields.ts";
 import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/api/proto/log-v1.ts";
 import { RPC } from "../src/api/proto/rpcs.ts";
@@ -16,7 +17,7 @@ import { certificateFolder, LocalCluster } from "../src/cli/dev/local-cluster.ts
 import { EtcdCluster, findEtcd } from "./etcd.ts";
 import { call, openChannel, type Pems } from "./load.ts";
 
-const MAIN_FILE = fileURLToPath(new URL("../src/main.js", import.meta.url));
+const MAIN_FILE = fileURLToPath(projectFile("dist/src/main.js"));
 /** The default of an agent, so that failover is measured as users get it. */
 const ELECTION_TIMEOUT_MS = 1000;
 const LEADER_MS_MAX = 20_000;

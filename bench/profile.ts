@@ -11,7 +11,7 @@ import { COSTS, checkPerf, NODE_FLAGS, profiled, removeSymbolMaps } from "./perf
 import { LOADS, type LoadOrder } from "./profiled-client.ts";
 import { type Row, row, type Size } from "./row.ts";
 
-const CLIENT_PROGRAM = fileURLToPath(new URL("profiled-client.js", import.meta.url));
+const CLIENT_PROGRAM = fileURLToPath(new URL("profiled-client.ts", import.meta.url));
 
 export async function runProfileBench(size: Size): Promise<Row[]> {
   checkPerf();

@@ -5,13 +5,13 @@ import { type Profiler, Session } from "node:inspector";
 
 /** The first of these that a file's path contains is its part. */
 const PARTS: readonly (readonly [string, string])[] = [
-  ["/dist/sim/checks/", "checkers (sim/checks)"],
-  ["/dist/sim/", "world, ports, clients (sim)"],
-  ["/dist/src/core/node/", "turns, links, wire (src/core/node)"],
-  ["/dist/src/core/raft/", "consensus (src/core/raft)"],
-  ["/dist/src/core/log/", "log (src/core/log)"],
-  ["/dist/src/core/state/", "state (src/core/state)"],
-  ["/dist/src/core/base/", "bytes, chance (src/core/base)"],
+  ["/sim/checks/", "checkers (sim/checks)"],
+  ["/sim/", "world, ports, clients (sim)"],
+  ["/src/core/node/", "turns, links, wire (src/core/node)"],
+  ["/src/core/raft/", "consensus (src/core/raft)"],
+  ["/src/core/log/", "log (src/core/log)"],
+  ["/src/core/state/", "state (src/core/state)"],
+  ["/src/core/base/", "bytes, chance (src/core/base)"],
   ["/node_modules/", "libraries"],
 ];
 const COLLECTION = "garbage collection";

@@ -10,6 +10,7 @@
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
+import { PROGRAMS } from "../src/adapters/project-files.ts";
 import { writeDeclarations } from "./declarations.mjs";
 
 const root = path.dirname(import.meta.dirname);
@@ -36,17 +37,6 @@ const SHELL = {
   name: "shell",
   test: /src[\\/](cli[\\/]commands|terminal[\\/](signals|text-file))\.js$/,
 };
-/**
- * The modules that are started as threads or processes. Each becomes an entry of the library, and
- * finds itself or is found by `new URL("NAME.js", import.meta.url)` in the same folder.
- */
-const PROGRAMS = [
-  "check-thread",
-  "watchdog-thread",
-  "hang-thread",
-  "seed-worker",
-  "determinism-main",
-];
 
 /** Does nothing if the bundles are up to date. Needs the dev dependencies and a finished dist/. */
 export async function writeBundles() {
@@ -101,16 +91,7 @@ function exportedModules() {
 }
 
 function programModules() {
-  const files = ["src", "sim"].flatMap((folder) =>
-    readdirSync(path.join(dist, folder), { recursive: true }).map((file) =>
-      path.join(folder, file),
-    ),
-  );
-  const entries = PROGRAMS.map((name) => {
-    const found = files.filter((file) => path.basename(file) === `${name}.js`);
-    if (found.length !== 1) throw new Error(`${found.length} modules are named ${name}, not one`);
-    return [name, found[0]];
-  });
+  const entries = Object.entries(PROGRAMS).map(([name, file]) => [name, file.replace(/ts$/, "js")]);
   return Object.fromEntries(entries);
 }
 
@@ -124,11 +105,7 @@ async function bundle(name, modules, external, format = {}) {
     external,
     cwd: root,
     platform: "node",
-    plugins: [
-      lazyYaml(name),
-      keepModuleUrls(name),
-      external === OUTSIDE_COMMAND && ownTracingApi(),
-    ],
+    plugins: [lazyYaml(name), external === OUTSIDE_COMMAND && ownTracingApi()],
     output: { dir, comments: false, minify: false, keepNames: true, ...format },
   });
 }
@@ -173,25 +150,6 @@ function ownTracingApi() {
     },
     load: { filter: { id: /tracing-api\.cjs$/ }, handler: () => source },
   };
-}
-
-/**
- * Some modules find files by their own URL, so each keeps the URL of its file in dist/. Programs are
- * found in the library. If a user bundles Cairn again, modules see that bundle's URL, or none.
- */
-function keepModuleUrls(name) {
-  const urlOf = (file) => `import.meta.url?.replace(/\\/bundle\\/${name}\\/[^/]+$/, "/${file}")`;
-  const URL_USE = /(new URL\("(?:\.\/)?([\w-]+)\.js", )?import\.meta\.url/g;
-  const handler = (code, id) => {
-    if (!id.startsWith(dist + path.sep)) return null;
-    const file = path.relative(dist, id).replaceAll(path.sep, "/");
-    return code.replace(URL_USE, (_, before = "", meant = path.basename(file, ".js")) => {
-      if (PROGRAMS.includes(meant)) return before + urlOf(`bundle/library/${meant}.js`);
-      if (before !== "") throw new Error(`${file} refers to ${meant}.js: add it to PROGRAMS`);
-      return urlOf(file);
-    });
-  };
-  return { name: "module-urls", transform: { filter: { code: "import.meta.url" }, handler } };
 }
 
 /** The versions and licenses of the packages that these modules belong to. */

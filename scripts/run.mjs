@@ -1,11 +1,14 @@
 #!/usr/bin/env node
-// Runs a compiled entry point after bringing dist/ up to date: `run.mjs dist/sim/main.js --seed 1`.
+// Runs a source file after installing the dependencies: `run.mjs sim/fuzz.ts --minutes 5`. With
+// `--build` before the file, it also brings dist/ up to date, for programs that start the command.
 //
 // The entry is imported into this very process, and package.json says `exec node`, so nothing is
 // between npm and the program: signals sent to npm reach it, and the exit status is its own.
+import { enableCompileCache } from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "./build.mjs";
+import { install } from "./install.mjs";
 
 const echoMs = 200;
 
@@ -29,12 +32,17 @@ function ignoreEchoedInterrupts() {
   };
 }
 
-const [entry, ...args] = process.argv.slice(2);
+const root = path.dirname(import.meta.dirname);
+const needsBuild = process.argv[2] === "--build";
+const [entry, ...args] = process.argv.slice(needsBuild ? 3 : 2);
 if (entry === undefined) {
-  console.error("usage: run.mjs dist/<entry>.js [arguments]");
+  console.error("usage: run.mjs [--build] FILE [arguments]");
   process.exitCode = 2;
-} else if (await build()) {
-  const file = path.resolve(import.meta.dirname, "..", entry);
+} else if (await (needsBuild ? build() : install())) {
+  const file = path.resolve(root, entry);
+  // The cache keeps the sources without their types. Child processes inherit the variable.
+  process.env.NODE_COMPILE_CACHE ??= path.join(root, "node_modules/.cache/node");
+  enableCompileCache();
   ignoreEchoedInterrupts();
   process.setSourceMapsEnabled(true);
   process.argv = [process.execPath, file, ...args];

@@ -1,7 +1,6 @@
 // `npm run sim`: runs seeds, plans, mutants or recordings, and prints the result. The exit code is
 // the verdict.
 
-import { pathToFileURL } from "node:url";
 import { Command, Option } from "commander";
 import { quoted } from "../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
@@ -234,5 +233,4 @@ function randomSeed(): string {
   return String(crypto.getRandomValues(new Uint32Array(1))[0]);
 }
 
-if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.argv[1]).href)
-  process.exitCode = await main(process.argv.slice(2));
+if (process.argv[1] === import.meta.filename) process.exitCode = await main(process.argv.slice(2));

@@ -7,12 +7,13 @@ import { connect } from "node:net";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { projectFile } from "../../src/adapters/project-files.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFolder, LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 
-/** This file runs from dist/. */
-export const REPOSITORY: string = path.resolve(import.meta.dirname, "../../..");
+export const REPOSITORY: string = path.resolve(fileURLToPath(projectFile(".")));
 /** For a JVM that lives only seconds. */
 export const SHORT_JVM: readonly string[] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 

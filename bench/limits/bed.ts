@@ -5,6 +5,7 @@ import { on } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { projectFile } from "../../src/adapters/project-files.ts";
 import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { SmallAgents } from "../footprint/agents.ts";
@@ -12,7 +13,7 @@ import { freeAddresses, REPOSITORY } from "../kafka/brokers.ts";
 import { KafkaPool } from "./kafka-pool.ts";
 import type { Cost } from "./probe.ts";
 
-export const PROBE_FLAGS: string[] = ["--import", import.meta.resolve("./probe.js")];
+export const PROBE_FLAGS: string[] = ["--import", projectFile("dist/bench/limits/probe.js").href];
 
 export interface BedOptions {
   readonly nodes: number;

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { projectFile } from "../../src/adapters/project-files.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { freeAddresses } from "../kafka/brokers.ts";
 import { measureProcesses, PROBE_FLAGS } from "./bed.ts";
@@ -35,7 +36,7 @@ class Members {
 
   start(name: string): void {
     const words = [name, path.join(this.#folder, name), this.#peers];
-    const program = new URL("./embedded-member.js", import.meta.url);
+    const program = projectFile("dist/bench/limits/embedded-member.js");
     const child = fork(program, words, {
       execArgv: PROBE_FLAGS,
       stdio: ["ignore", "pipe", 2, "ipc"],

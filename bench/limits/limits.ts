@@ -5,6 +5,7 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { projectFile } from "../../src/adapters/project-files.ts";
 import { describeError } from "../../src/core/base/failure.ts";
 import { MEMORY_BYTES } from "../footprint/agents.ts";
 import { type Row, readable, row, type Size } from "../row.ts";
@@ -108,7 +109,7 @@ async function visitEmbedded(title: string): Promise<Visit> {
 }
 
 async function visitState(name: string, limit: number): Promise<Visit> {
-  const program = fileURLToPath(import.meta.resolve("./state-only.js"));
+  const program = fileURLToPath(projectFile("dist/bench/limits/state-only.js"));
   const run = async (amount: number): Promise<{ load: Cost; start: Cost }> =>
     JSON.parse((await promisify(execFile)(process.execPath, [program, name, `${amount}`])).stdout);
   const [tenth, { load, start }] = [await run(Math.ceil(limit / 10)), await run(limit)];

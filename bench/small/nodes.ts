@@ -78,7 +78,7 @@ export class Nodes {
 
   /** Resolves with the task's figures. A client whose task says so runs on until `stop`. */
   async run(task: ClientTask): Promise<number[]> {
-    const program = path.join(import.meta.dirname, "client.js");
+    const program = path.join(import.meta.dirname, "client.ts");
     const certificates = certificateFolder(this.#shared);
     const given = { build: this.#build, certificates, addresses: this.#addresses, task };
     const client = launch([program, JSON.stringify(given)], "pipe");

@@ -169,7 +169,7 @@ export class Bed {
   echo(): Promise<Endpoints> {
     return this.once("echo", async () => {
       const [rest = "", address = ""] = await freeAddresses(2);
-      const program = fileURLToPath(import.meta.resolve("./echo.js"));
+      const program = fileURLToPath(import.meta.resolve("./echo.ts"));
       const words = [process.execPath, program, rest, address, this.text(0)];
       return { ...(await this.serve(words, "serving")), rest, address };
     });

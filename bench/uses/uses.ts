@@ -60,7 +60,7 @@ function planSuites(only: readonly string[] | null, isCompared: boolean): string
 }
 
 async function runSuite(options: BedOptions, names: readonly string[]): Promise<Map<string, Cost>> {
-  const program = fileURLToPath(import.meta.resolve("./suites.js"));
+  const program = fileURLToPath(import.meta.resolve("./suites.ts"));
   // kafkajs warns of its partitioner and of a negative timeout.
   const child = spawn(
     process.execPath,

@@ -4,6 +4,7 @@
 
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import { programFile } from "../../src/adapters/project-files.ts";
 import type { Taped } from "../observe/digest-tape.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
@@ -48,11 +49,7 @@ interface Task {
   readonly window: number | null;
 }
 
-/** The compiled form of this file, which other processes can run. */
-const COMPILED = import.meta.url.endsWith(".ts")
-  ? "../../dist/sim/commands/determinism-main.js"
-  : "determinism-main.js";
-const PROGRAM = fileURLToPath(new URL(COMPILED, import.meta.url));
+const PROGRAM = fileURLToPath(programFile("determinism-main"));
 
 /** Runs it in another process. */
 export function tapedElsewhere(checked: Checked, { flags, variables }: Environment): TapedRun {

@@ -2,6 +2,7 @@
 
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { moduleFile } from "../../src/adapters/project-files.ts";
 import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { Explanation } from "../explain/explanation.ts";
 import { type Hang, watchForHangs } from "../explain/hang-watch.ts";
@@ -27,7 +28,7 @@ const LONG_RUN_EVENTS = 50_000;
 /** A longer plan is only saved. */
 const PLAN_LINES_MAX = 14;
 /** Only a clone has this file. */
-const UNBUNDLED_RUN = new URL("../run-async.js", import.meta.url);
+const UNBUNDLED_RUN = moduleFile("sim/run-async.ts");
 
 /** A run, as the command line names it. */
 export interface NamedRun {

@@ -16,7 +16,7 @@ import type { Profile } from "../plan/profiles.ts";
 
 /** One seed of one build. */
 export interface LedgerRow {
-  /** Identifies the compiled sources; see `buildIdOf`. */
+  /** Identifies the sources; see `hashSources`. */
   readonly build: string;
   readonly profile: Profile;
   readonly seed: string;
@@ -125,14 +125,14 @@ function rewrite(file: string, rows: readonly LedgerRow[]): void {
   renameSync(`${file}.new`, file);
 }
 
-/** 12 hex digits that identify the content of the compiled files. */
-export function buildIdOf(dist: string): string {
+/** 12 hex digits that identify the content of the sources. */
+export function hashSources(root: string): string {
   const hash = createHash("sha256");
   for (const folder of ["src", "sim"]) {
-    const files = readdirSync(path.join(dist, folder), { recursive: true, encoding: "utf8" });
-    for (const file of files.filter((name) => name.endsWith(".js")).sort()) {
+    const files = readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" });
+    for (const file of files.filter((name) => name.endsWith(".ts")).sort()) {
       hash.update(`${folder}/${file}\n`);
-      hash.update(readFileSync(path.join(dist, folder, file)));
+      hash.update(readFileSync(path.join(root, folder, file)));
     }
   }
   return hash.digest("hex").slice(0, 12);

@@ -12,10 +12,10 @@ import {
 } from "node:fs";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { projectFile } from "../../src/adapters/project-files.ts";
 import { drawingOf } from "../observe/drawing.ts";
 import { DrawingRecorder } from "../observe/drawing-recorder.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
-
 import type { VerdictName } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { describeOmitted } from "../tools/page/engine.ts";
@@ -25,9 +25,9 @@ import { TimelineRecorder } from "../tools/page/timeline-recorder.ts";
 import { SIM_COMMAND, UsageError } from "./command-line.ts";
 import type { NamedRun } from "./failure.ts";
 
-const PAGE = fileURLToPath(new URL("../tools/page/page.html", import.meta.url));
+const PAGE = fileURLToPath(projectFile("dist/sim/tools/page/page.html"));
 /** Builds the page if one of its sources has changed. Exists only in a clone of the repository. */
-const BUILDER = new URL("../../../scripts/page.mjs", import.meta.url);
+const BUILDER = projectFile("scripts/page.mjs");
 
 /** A page that is yet to be written. It carries its text, because a mutant's build has none. */
 export interface PageFile {

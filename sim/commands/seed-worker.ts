@@ -2,6 +2,7 @@
 // its parent sends, and returns the reports.
 
 import { fileURLToPath } from "node:url";
+import { programFile } from "../../src/adapters/project-files.ts";
 import { watchForHangs } from "../explain/hang-watch.ts";
 import type { Profile } from "../plan/profiles.ts";
 import { hasPrograms } from "../plan/programs.ts";
@@ -9,8 +10,7 @@ import { drawSeed } from "../plan/swarm.ts";
 import type { RunReport } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 
-/** The path of this file in its compiled form. */
-export const SEED_WORKER = fileURLToPath(import.meta.url);
+export const SEED_WORKER: string = fileURLToPath(programFile("seed-worker"));
 
 /** Precedes the violation, as JSON, in the last output of a worker whose run hangs. */
 export const HANG_MARK = "the run hangs: ";

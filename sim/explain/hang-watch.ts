@@ -5,6 +5,7 @@
 import { closeSync, writeSync } from "node:fs";
 import { setInterval as realSetInterval } from "node:timers";
 import { isMainThread, Worker } from "node:worker_threads";
+import { programFile } from "../../src/adapters/project-files.ts";
 import { framesOf } from "../observe/format.ts";
 import type { Violation } from "../observe/observer.ts";
 import { RUN_WATCH, type RunWatcher, type WatchedRun } from "../observe/run-watch.ts";
@@ -101,7 +102,7 @@ function start(): RunWatch {
     key: RUN_WATCH.description ?? "",
   };
   realSetInterval(() => started.beat(), BEAT_MS).unref();
-  new Worker(new URL("./hang-thread.js", import.meta.url), { workerData, execArgv: [], env: {} })
+  new Worker(programFile("hang-thread"), { workerData, execArgv: [], env: {} })
     .on("error", (error) => process.emitWarning(`endless loops are not detected: ${error}`))
     .unref();
   return started;

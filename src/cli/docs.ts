@@ -4,13 +4,13 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
+import { projectFile } from "../adapters/project-files.ts";
 import { editDistance } from "../core/base/edit-distance.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { Output, printNote } from "../terminal/terminal.ts";
 import { programName } from "./hints.ts";
 
-/** The manual lies beside dist/, in a clone, the package and the image. */
-const MANUAL = fileURLToPath(new URL("../../../docs", import.meta.url));
+const MANUAL = fileURLToPath(projectFile("docs"));
 
 const INDEX = "README";
 const SUGGESTIONS_MAX = 3;

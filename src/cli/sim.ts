@@ -4,13 +4,13 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { fileURLToPath } from "node:url";
-
+import { moduleFile } from "../adapters/project-files.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { programName } from "./hints.ts";
 
 /** Passes all flags on, in order. The exit code is the simulator's. */
 export async function runSim(flags: readonly string[]): Promise<void> {
-  const simulator = fileURLToPath(new URL("../../sim/start.js", import.meta.url));
+  const simulator = fileURLToPath(moduleFile("sim/start.ts"));
   const env = { ...process.env, CAIRN_SIM_COMMAND: `${programName()} sim` };
   const child = spawn(process.execPath, [simulator, ...flags], { stdio: "inherit", env });
   // Ctrl-C reaches the child, too. Wait until it exits.

@@ -3,7 +3,7 @@
 
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
-
+import { projectFile } from "../adapters/project-files.ts";
 import { STYLE } from "./style.ts";
 
 export interface PageFile {
@@ -48,8 +48,9 @@ export function pageFiles(): ReadonlyMap<string, PageFile> {
     ["/style.css", { type: "text/css", content: read("uplot/dist/uPlot.min.css") + STYLE }],
   ]);
   for (const [name, module] of Object.entries(LIBRARIES)) files.set(`/lib/${name}`, script(module));
-  for (const name of readdirSync(new URL("view", import.meta.url))) {
-    const { href } = new URL(`view/${name}`, import.meta.url);
+  const view = projectFile("dist/src/console/view/");
+  for (const name of readdirSync(view)) {
+    const { href } = new URL(name, view);
     if (name.endsWith(".js")) files.set(`/view/${name}`, script(href));
   }
   return files;

@@ -1,58 +1,15 @@
-// Real processes for tests that kill one. Compiles a TypeScript program and its imports into a
-// folder of its own, so that no test depends on the state of dist/, and starts it.
+// Real processes for tests that kill one.
 
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join, relative, resolve } from "node:path";
+import { type ChildProcess, spawn } from "node:child_process";
+import path from "node:path";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 
-const root = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
-
-export interface ChildProgram {
-  /** Starts the program; its standard error goes to the test's. */
-  start(...args: string[]): Child;
-  remove(): void;
-}
-
-/** `source` is a path from the repository's root. */
-export function compileProgram(source: string): ChildProgram {
-  const directory = mkdtempSync(join(tmpdir(), "cairn-child-"));
-  const config = {
-    extends: join(root, "tsconfig.base.json"),
-    compilerOptions: {
-      types: ["node"],
-      typeRoots: [join(root, "node_modules/@types")],
-      rootDir: root,
-      outDir: join(directory, "out"),
-      incremental: false,
-      declaration: false,
-    },
-    files: [join(root, source)],
-  };
-  writeFileSync(join(directory, "tsconfig.json"), JSON.stringify(config));
-  writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
-  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
-  // The index finds its addon in the package.
-  mkdirSync(join(directory, "out", "node_modules"), { recursive: true });
-  symlinkSync(root, join(directory, "out", "node_modules", "cairnlog"));
-  const compiler = join(root, "node_modules/typescript/bin/tsc");
-  execFileSync(process.execPath, [compiler, "-p", join(directory, "tsconfig.json")], {
-    stdio: ["ignore", 2, 2],
-  });
-  const program = join(
-    directory,
-    "out",
-    relative(root, join(root, source)).replace(/\.ts$/, ".js"),
+/** Starts a program of the folder `children`. Its standard error goes to the test's. */
+export function startChild(name: string, ...args: string[]): Child {
+  const program = path.join(import.meta.dirname, "children", name);
+  return new Child(
+    spawn(process.execPath, [program, ...args], { stdio: ["pipe", "pipe", "inherit"] }),
   );
-  return {
-    start: (...args) =>
-      new Child(
-        spawn(process.execPath, [program, ...args], { stdio: ["pipe", "pipe", "inherit"] }),
-      ),
-    remove: () => rmSync(directory, { recursive: true }),
-  };
 }
 
 export class Child {

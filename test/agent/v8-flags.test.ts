@@ -38,7 +38,7 @@ test.each(FLAGS)("this Node.js knows $flag", ({ flag }) => {
 
 test.each([256e6, 8e9])("V8 accepts the flags and their values for %d bytes", (bytes) => {
   const program = `
-    import { keepHeapSmall, tuneV8 } from "./dist/src/agent/heap-size.js";
+    import { keepHeapSmall, tuneV8 } from "./src/agent/heap-size.ts";
     keepHeapSmall(${bytes}, 1000);
     tuneV8(${bytes});`;
   const words = ["--input-type=module", "--eval", program];

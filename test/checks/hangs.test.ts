@@ -3,14 +3,14 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 
-const dist = new URL("../../dist/sim/", import.meta.url);
+const sim = new URL("../../sim/", import.meta.url);
 
 /** Runs a small plan, and calls `afterTurn` after each turn. The limit is one second of CPU. */
 function runWatched(afterTurn: string) {
   const program = `
-    import { watchForHangs } from "${dist}explain/hang-watch.js";
-    import { planOf } from "${dist}plan/plan.js";
-    import { runPlan } from "${dist}run.js";
+    import { watchForHangs } from "${sim}explain/hang-watch.ts";
+    import { planOf } from "${sim}plan/plan.ts";
+    import { runPlan } from "${sim}run.ts";
     const { cpuUsage } = process;
     const spin = (ms) => { for (const began = cpuUsage(); cpuUsage(began).user < 1000 * ms; ); };
     let turns = 0;

@@ -1,5 +1,6 @@
 // Appends in a row share one stream, and each has its own result, as if it had a call of its own.
 
+import "../built.ts";
 import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
 import { ChannelCredentials, Client } from "@grpc/grpc-js";

@@ -1,5 +1,6 @@
 // Common mistakes in programs: every call still settles in time, with an error that says why.
 
+import "../built.ts";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";

@@ -1,5 +1,6 @@
 // Typed topics, options, traces and the signals of a worker's process, against a real node.
 
+import "../built.ts";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,5 +1,6 @@
 // The cluster that applications start in their tests.
 
+import "../built.ts";
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { expect, test } from "vitest";

@@ -1,5 +1,6 @@
 // Real nodes under a test's fake timers fail with an error that names them, and do not hang.
 
+import "../built.ts";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

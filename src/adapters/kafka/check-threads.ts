@@ -8,6 +8,7 @@ import type {
   Verdict,
 } from "../../api/kafka/broker/records/batch-checks.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
+import { programFile } from "../project-files.ts";
 
 export interface CheckThreadOptions {
   readonly threadsMax: number;
@@ -92,7 +93,7 @@ export class CheckThreadPool implements CheckThreads {
 
   #start(): Thread {
     // This throws in a CommonJS bundle, which has no URL. Batches are then checked without a thread.
-    const program = this.#options.program ?? new URL("check-thread.js", import.meta.url);
+    const program = this.#options.program ?? programFile("check-thread");
     // Without the flags of the process, which may load a program's own modules into each thread.
     const worker = new Worker(program, {
       execArgv: [],

@@ -3,6 +3,7 @@
 
 import { Worker } from "node:worker_threads";
 import type { Logger } from "pino";
+import { programFile } from "../../adapters/project-files.ts";
 import { REST_MS, SharedInterval } from "../../adapters/shared-interval.ts";
 import { describeError } from "../../core/base/failure.ts";
 import { isJournalOutput, JOURNAL_PREFIXES } from "../systemd.ts";
@@ -48,7 +49,7 @@ export function startWatchdog(logger: Logger, tickMs: number = REST_MS): void {
 }
 
 function startThread(workerData: WatchdogData): Worker {
-  return new Worker(new URL("./watchdog-thread.js", import.meta.url), {
+  return new Worker(programFile("watchdog-thread"), {
     workerData,
     // The thread must not load what the process was started with, such as a tracing SDK.
     execArgv: [],

@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import { DataDirectoryInUse, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
+import { projectFile } from "../../adapters/project-files.ts";
 import { isFree } from "../../adapters/sockets/free-ports.ts";
 import { clusterIdOf } from "../../agent/config/member-names.ts";
 import { PROFILE_PATH, type TlsProfile } from "../../client/profile.ts";
@@ -234,7 +235,7 @@ function removeData(folder: string): void {
 /** A text to try: the README in this directory, or a file of this package. */
 function findText(): DemoText {
   const here = ["README.md", "package.json"].find((name) => existsSync(name));
-  return readText(here ?? fileURLToPath(new URL("../../../../package.json", import.meta.url)));
+  return readText(here ?? fileURLToPath(projectFile("package.json")));
 }
 
 interface Shown {

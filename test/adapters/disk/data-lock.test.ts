@@ -13,21 +13,16 @@ import {
 import { createServer, Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 
 import { DataDirectoryInUse, lockDataDirectory } from "../../../src/adapters/disk/data-lock.ts";
-import { type Child, type ChildProgram, compileProgram } from "../child-program.ts";
+import { type Child, startChild } from "../child-program.ts";
 
 describe("the data lock", () => {
-  let program: ChildProgram;
   let root: string;
   let directory: string;
   const children: Child[] = [];
 
-  beforeAll(() => {
-    program = compileProgram("test/adapters/children/lock-holder.ts");
-  });
-  afterAll(() => program.remove());
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), "cairn-lock-"));
     directory = join(root, "a/b/data");
@@ -38,7 +33,7 @@ describe("the data lock", () => {
   });
 
   const startHolder = (path = directory): Child => {
-    const child = program.start(path);
+    const child = startChild("lock-holder.ts", path);
     children.push(child);
     return child;
   };

@@ -2,6 +2,7 @@
 // lacks. In CI, the tests then fail instead of testing less.
 
 import type { IndexKind } from "../../../src/adapters/disk/file-index.ts";
+import "../../built.ts";
 import { loadMmap } from "../../../src/adapters/disk/mapped-index.ts";
 
 export const HAS_MMAP = process.env["CI"] === "true" || loadMmap().kind === "loaded";

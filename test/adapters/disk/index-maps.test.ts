@@ -8,7 +8,7 @@ import { FileDisk } from "../../../src/adapters/disk/file-disk.ts";
 import type { IndexKind } from "../../../src/adapters/disk/file-index.ts";
 import { chooseIndex } from "../../../src/adapters/disk/index-maps.ts";
 import { MAP_BYTES_MAX } from "../../../src/adapters/disk/mapped-index.ts";
-import { compileProgram } from "../child-program.ts";
+import { startChild } from "../child-program.ts";
 import { HAS_MMAP, INDEX_KINDS } from "./index-kinds.ts";
 
 describe("an index", () => {
@@ -41,11 +41,9 @@ describe("an index", () => {
     test("that is mapped keeps what was flushed through a kill -9, and nothing else", async () => {
       const length = 3 * 4096 + 12;
       writeFileSync(file, new Uint8Array(length));
-      const program = compileProgram("test/adapters/children/map-writer.ts");
-      const writer = program.start(file, String(length));
+      const writer = startChild("map-writer.ts", file, String(length));
       expect(await writer.line()).toBe("written");
       await writer.kill();
-      program.remove();
       const expected = new Uint8Array(length);
       expected.set([1, 2, 3]);
       expect(Buffer.compare(readFileSync(file), expected)).toBe(0);

@@ -1,5 +1,6 @@
 // gRPC calls of every kind as a bare HTTP/2 client sees them, with plain and compressed requests.
 
+import "../../built.ts";
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
 import { deflateSync, gzipSync } from "node:zlib";

@@ -1,6 +1,7 @@
 // What a server records about its calls: metrics, spans and log lines. Also the standard services
 // health and reflection.
 
+import "../../built.ts";
 import type { Client } from "@grpc/grpc-js";
 import { context, propagation, type Span, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";

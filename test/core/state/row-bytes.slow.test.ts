@@ -5,9 +5,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 
 test("each kind of row takes about its estimate", async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [
-    "dist/bench/limits/row-sizes.js",
-  ]);
+  const { stdout } = await promisify(execFile)(process.execPath, ["bench/limits/row-sizes.ts"]);
   const ratios = Object.entries<number>(JSON.parse(stdout));
   expect(ratios.length).toBeGreaterThan(8);
   // The parts of a checkpoint sometimes outlive a collection, which costs producers a fifth.

@@ -1,5 +1,6 @@
 // A user's program in the simulator.
 
+import "../../built.ts";
 import assert from "node:assert";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash, randomBytes, randomFillSync, randomInt, randomUUID } from "node:crypto";

@@ -1,5 +1,6 @@
 // A test whose faults have not met the program fails or warns.
 
+import "../../built.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { CLIENTS } from "../../../examples/classic-bugs/clients.ts";

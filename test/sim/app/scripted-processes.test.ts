@@ -1,5 +1,6 @@
 // Scripts kill, freeze, restart and partition the processes of the program.
 
+import "../../built.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { CLIENTS } from "../../../examples/classic-bugs/clients.ts";

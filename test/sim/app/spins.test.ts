@@ -1,5 +1,6 @@
 // A program that loops without letting time pass fails with its plan and the line of the loop.
 
+import "../../built.ts";
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";

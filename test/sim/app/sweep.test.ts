@@ -1,5 +1,6 @@
 // `exploreApp` strikes what the program did, and says what it has covered.
 
+import "../../built.ts";
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";

@@ -11,7 +11,7 @@ import { buildBroken } from "../../suites/mutants/build.ts";
 import { applies, mutantNamed } from "../../suites/mutants/catalogue.ts";
 
 /** Compiled by `npm test` before the tests run. */
-const PROGRAM = fileURLToPath(new URL("../../../dist/sim/main.js", import.meta.url));
+const PROGRAM = fileURLToPath(new URL("../../../sim/main.ts", import.meta.url));
 
 test("a batch gives the same reports with two processes as with one", async () => {
   const seeds = ["14", "15", "16"];

@@ -1,6 +1,7 @@
 // A failure ends with its explanation, and no run hangs in silence. The tests run copies of the build
 // in which a few lines are changed, as a contributor's bug would change them.
 
+import "../../built.ts";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

@@ -22,7 +22,7 @@ import type { RunReport } from "../../../sim/run.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import { applies } from "../../suites/mutants/catalogue.ts";
 
-const PROGRAM = fileURLToPath(new URL("../../../dist/sim/fuzz.js", import.meta.url));
+const PROGRAM = fileURLToPath(new URL("../../../sim/fuzz.ts", import.meta.url));
 
 function reported(seed: string, property: string | null): SeedOutcome {
   const facts = [`n1 did <this> & that at ${seed}`, "n2 did not"];

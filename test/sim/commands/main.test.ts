@@ -79,7 +79,7 @@ test("a flag that npm has taken for itself is a mistake", async () => {
 });
 
 test("a closed pipe ends the output without an error", async () => {
-  const program = fileURLToPath(new URL("../../../dist/sim/main.js", import.meta.url));
+  const program = fileURLToPath(new URL("../../../sim/main.ts", import.meta.url));
   const child = spawn(process.execPath, [program, "--seed", "7", "--until", "2s"]);
   let complaint = "";
   child.stderr.on("data", (text) => {
@@ -93,7 +93,7 @@ test("a closed pipe ends the output without an error", async () => {
 
 test("`cairn sim` prints its own commands, and errors on standard error", () => {
   const link = path.join(directory, "cairn");
-  symlinkSync(fileURLToPath(new URL("../../../dist/src/main.js", import.meta.url)), link);
+  symlinkSync(fileURLToPath(new URL("../../../src/main.ts", import.meta.url)), link);
   const sim = (...args: string[]) =>
     spawnSync(process.execPath, [link, "sim", ...args], { encoding: "utf8", env: {} });
   const file = planFile("a plan.json", { ...quiet, operations: [] });

@@ -12,7 +12,7 @@ import { runPlanAsync } from "../../../sim/run-async.ts";
 import { someOf } from "../../effort.ts";
 
 /** Compiled by `npm test` before the tests run. */
-const PROGRAM = fileURLToPath(new URL("../../../dist/sim/main.js", import.meta.url));
+const PROGRAM = fileURLToPath(new URL("../../../sim/main.ts", import.meta.url));
 
 interface Surroundings {
   readonly flags?: readonly string[];

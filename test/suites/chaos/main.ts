@@ -95,7 +95,7 @@ async function prepare(options: Options): Promise<Setup> {
 
 async function runInNamespaces(setup: Setup): Promise<number> {
   const [unshare = "", ...flags] = UNSHARE;
-  const run = [process.execPath, "--enable-source-maps", path.join(import.meta.dirname, "run.js")];
+  const run = [process.execPath, path.join(import.meta.dirname, "run.ts")];
   // In a group of its own, Ctrl-C does not reach the agents before the run has heard of it.
   const child = spawn(unshare, [...flags, ...run, JSON.stringify(setup)], {
     stdio: ["ignore", "inherit", "inherit"],

@@ -1,5 +1,6 @@
 // The parts of `npm run mutants:unseen` and `mutants:all`: which mutants a text has, their switches, and who counts as killed.
 
+import "../../built.ts";
 import { appendFileSync, mkdtempDisposableSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";

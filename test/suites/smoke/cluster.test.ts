@@ -1,6 +1,7 @@
 // Three real agents on loopback that are killed or stopped. It covers what a simulator
 // cannot: sockets, TLS, a real disk and signals.
 
+import "../../built.ts";
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";

@@ -1,5 +1,6 @@
 // A simulated cluster, started by the command that the README names. CI runs twenty.
 
+import "../../built.ts";
 import { expect, test } from "vitest";
 import { drawSeed } from "../../../sim/plan/swarm.ts";
 import { Running, repository, useFolder, useProgram } from "../e2e/program.ts";

@@ -2,12 +2,14 @@
 // The name is never part of a plan, so a replay depends only on whether a timer has one.
 
 import { fileURLToPath } from "node:url";
+import { projectFile } from "../../../../src/adapters/project-files.ts";
 
 const FRAMES_MAX = 30;
 /** A helper such as `query` is one line, so its callers belong to the name. */
 const USER_FRAMES = 3;
-const ROOT = convert(String(import.meta.url)).replace(/sim\/tools\/app\/runtime\/[^/]*$/, "");
-const OWN_FOLDERS = ["bundle/", "sim/", "src/"].map((folder) => ROOT + folder);
+const OWN_FOLDERS = ["dist/bundle/", "dist/sim/", "dist/src/", "sim/", "src/"].map((folder) =>
+  convert(projectFile(folder).href),
+);
 
 /** Names by position in the compiled code. Cached, because source maps are slow. */
 const names = new Map<string, string>();

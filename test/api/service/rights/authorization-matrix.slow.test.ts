@@ -2,6 +2,7 @@
 // eight kinds of client, over sockets with TLS and Casbin. A method or path that is not in the
 // table fails.
 
+import "../../../built.ts";
 import { request as httpsRequest } from "node:https";
 import { connect as connectTcp } from "node:net";
 import { connect as connectTls } from "node:tls";
