@@ -1,6 +1,8 @@
 // Makes sources of nondeterminism throw during a run: the time of day, randomness and timers. The
 // violation then names the code that used them. Browsers have only some of them.
 
+import type { Prng } from "../../src/core/base/prng.ts";
+
 /** The object and the names of each such source. */
 const POISONED: readonly (readonly [object | undefined, readonly string[]])[] = [
   [globalThis, ["setTimeout", "setInterval", "setImmediate", "queueMicrotask", "fetch", "Date"]],
@@ -50,4 +52,12 @@ export function replaceGlobal(owner: object, name: string, value: unknown): () =
     if (own === undefined) Reflect.deleteProperty(owner, name);
     else Object.defineProperty(owner, name, own);
   };
+}
+
+/** What `crypto.randomUUID` returns in a simulated program. */
+export function drawUuid(prng: Prng): string {
+  const bytes = Uint8Array.from([4, 2, 2, 2, 6].flatMap((length) => [...prng.bytes(length)]));
+  bytes[6] = ((bytes[6] as number) & 0x0f) | 0x40;
+  bytes[8] = ((bytes[8] as number) & 0x3f) | 0x80;
+  return bytes.toHex().replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 }

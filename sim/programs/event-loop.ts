@@ -6,7 +6,7 @@
 // Control never returns to the event loop of Node.js, so no other code sees the replaced globals.
 
 import type { Prng } from "../../src/core/base/prng.ts";
-import { outOfReach, poisonGlobals, replaceGlobal } from "../observe/determinism-guard.ts";
+import { drawUuid, outOfReach, poisonGlobals, replaceGlobal } from "../observe/determinism-guard.ts";
 import type { Timeline } from "../world/timeline.ts";
 
 const START_MS = Date.UTC(2030, 0);
@@ -129,7 +129,7 @@ export class EventLoop {
     provide(performance, "now", () => this.#timeline.now / 1000);
     provide(Date, "now", () => this.wallMs);
     provide(Math, "random", () => this.#prng.uint32() / 2 ** 32);
-    provide(crypto, "randomUUID", () => this.#drawUuid());
+    provide(crypto, "randomUUID", () => drawUuid(this.#prng));
     provide(process, "emitWarning", () => undefined);
     return () => {
       for (const restore of this.#restores) restore();
@@ -149,11 +149,4 @@ export class EventLoop {
     return timer;
   }
 
-  /** Version 4 of RFC 9562. */
-  #drawUuid(): string {
-    const bytes = Buffer.concat([4, 2, 2, 2, 6].map((length) => this.#prng.bytes(length)));
-    bytes[6] = (bytes.readUInt8(6) & 0x0f) | 0x40;
-    bytes[8] = (bytes.readUInt8(8) & 0x3f) | 0x80;
-    return bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
-  }
-}
+  /** Version 4 of RFC 9562. */}

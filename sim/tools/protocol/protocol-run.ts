@@ -5,7 +5,7 @@ import { refuseUnknown } from "../../../src/client/options.ts";
 import type { DiskOperation } from "../../../src/core/base/disk.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
-import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
+import { withDeterminismGuard, drawUuid, replaceGlobal } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
 import { runWatcher } from "../../observe/run-watch.ts";
 import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";
@@ -87,7 +87,12 @@ export function runSilently(
   plan: Plan,
   observers: readonly ProtocolObserver[] = [],
 ): ProtocolReport {
-  return withDeterminismGuard(() => new ProtocolRun(protocol, plan, observers).run());
+  return withDeterminismGuard(() => {
+    // `RaftNode` draws a UUID at each start. The guard restores the real function afterwards.
+    const uuids = new Prng(plan.seed).fork("uuids");
+    replaceGlobal(crypto, "randomUUID", () => drawUuid(uuids));
+    return new ProtocolRun(protocol, plan, observers).run();
+  });
 }
 
 export class ProtocolRun {
