@@ -21,7 +21,7 @@ jobs:
       matrix:
         profile: [quick, swarm, disks, network, unbounded, discovery, operator, fuzzers]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: npm ci
@@ -31,7 +31,7 @@ jobs:
           PROFILE: ${{ matrix.profile }}
       - name: Keep the failing plans
         if: failure() || cancelled()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failing-plans-${{ matrix.profile }}
           path: .cairn/fuzz
@@ -43,7 +43,7 @@ jobs:
     timeout-minutes: 90
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: bash .ci/run manual-seeds
@@ -53,7 +53,7 @@ jobs:
     timeout-minutes: 45
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: bash .ci/run long-files
@@ -63,7 +63,7 @@ jobs:
     timeout-minutes: 120
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: npm ci
@@ -74,7 +74,7 @@ jobs:
     timeout-minutes: 120
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/compilers
@@ -88,7 +88,7 @@ jobs:
     timeout-minutes: 120
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: npm ci
@@ -100,7 +100,7 @@ jobs:
     timeout-minutes: 240
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0 # the released commits are built from the history
@@ -116,7 +116,7 @@ jobs:
     timeout-minutes: 160
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/compilers
@@ -130,7 +130,7 @@ jobs:
     timeout-minutes: 60
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: npm ci
@@ -146,16 +146,16 @@ jobs:
       image: node:26-bookworm
       options: --privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0 # the released charts come from the history
       - name: Install what the tests take from the system
         run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd tini postgresql redis-server
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version-file: test/suites/interop/kafka/drivers/franz/go.mod
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25
@@ -198,14 +198,14 @@ jobs:
           - { name: no-sync, flags: --minutes 0 --mutant writes-not-synced --first power-all }
           - { name: no-majority, flags: --minutes 0 --mutant commit-without-majority --first isolate-leader }
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0 # the release is built from the history
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nftables xfsprogs
@@ -226,7 +226,7 @@ jobs:
       - name: Gather the logs
         if: failure() || cancelled()
         run: sudo sh -c 'tar -czf chaos-logs.tgz /tmp/cairn-chaos-*/*.log'
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure() || cancelled()
         with:
           name: chaos-${{ matrix.name }}
@@ -245,11 +245,11 @@ jobs:
       image: node:26-bookworm
       options: --privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version-file: test/suites/interop/kafka/drivers/franz/go.mod
       - run: npm ci

@@ -4,7 +4,7 @@ description: Installs micromamba, and GCC 16 as cc and c++. Debian 12's own GCC 
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     # The wrappers select the system's headers and libraries, which Debian's packages are built with.
