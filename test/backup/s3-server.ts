@@ -18,8 +18,8 @@ export interface S3Server {
   region?: string;
   /** It never sends "100 Continue". */
   isExpectIgnored?: boolean;
-  /** A lifecycle rule that each answer names. With `xml`, the bucket has versions, and shows the rule. */
-  rule?: { readonly xml?: string } | undefined;
+  /** A lifecycle rule, which answers name unless it is unannounced. With `xml`, the bucket has versions, and shows the rule. */
+  rule?: { readonly xml?: string; readonly isUnannounced?: true } | undefined;
   /** Answers in place of the store. */
   fault: ((response: ServerResponse) => void) | null;
 }
@@ -72,11 +72,13 @@ export async function answer(s3: S3Server, request: IncomingMessage, response: S
     return refuse(response, 403, "InvalidAccessKeyId");
   }
   if (query.has("lifecycle")) {
-    if (!s3.rule?.xml) return refuse(response, 403, "AccessDenied");
+    if (s3.rule === undefined) return refuse(response, 404, "NoSuchLifecycleConfiguration");
+    if (!s3.rule.xml) return refuse(response, 403, "AccessDenied");
     const rule = `<Rule><ID>tidy up</ID><Status>Enabled</Status>${s3.rule.xml}</Rule>`;
     return response.end(`<LifecycleConfiguration>${rule}</LifecycleConfiguration>`);
   }
-  if (s3.rule !== undefined) response.setHeader("x-amz-expiration", EXPIRY);
+  if (s3.rule !== undefined && !s3.rule.isUnannounced)
+    response.setHeader("x-amz-expiration", EXPIRY);
   if (s3.rule?.xml !== undefined) response.setHeader("x-amz-version-id", "1");
   if (query.has("list-type")) return response.end(await listing(store, query));
   if (request.method === "PUT") {

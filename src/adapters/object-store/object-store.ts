@@ -81,6 +81,8 @@ export class Download {
 /** A store for large objects, which are written in parts and read in ranges. Rejects like ObjectStore. */
 export interface RangeStore {
   readonly name: string;
+  /** True if the last write could not find out whether a lifecycle rule will delete its object. */
+  readonly areRulesUnknown?: boolean;
   /** Null if there is no such object. There are fewer bytes only at its end. */
   read(
     key: string,

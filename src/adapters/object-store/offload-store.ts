@@ -79,6 +79,10 @@ export class OffloadStore implements ObjectStorePort {
     return this.#store.name;
   }
 
+  get areRulesUnknown(): boolean {
+    return this.#store.areRulesUnknown === true;
+  }
+
   /** The ids of the keys that the file had when it was last read. */
   get keyIds(): string[] {
     return this.#keys.flatMap((key) => key?.id ?? []);

@@ -24,6 +24,7 @@ import {
   type Watch,
 } from "./object-store.ts";
 import { receive } from "./s3-download.ts";
+import { BucketLifecycle, type ObjectFacts, type ReadRules } from "./s3-lifecycle.ts";
 import { uploadBody } from "./s3-upload.ts";
 import { SilenceLimit } from "./silence-limit.ts";
 
@@ -67,6 +68,7 @@ const RETRY_AFTER_MS_MAX = 60_000;
 const ANY_REGION = "us-east-1";
 /** In an endpoint, it asks for the bucket's own host name. */
 const BUCKET_HOST = "//{bucket}.";
+const NOT_FOUND = 404;
 const TOO_MANY_REQUESTS = 429;
 const BEYOND_THE_END = 416;
 const NOT_IMPLEMENTED = 501;
@@ -92,6 +94,7 @@ export class S3Store implements ObjectStore, RangeStore {
   readonly #prefix: string;
   readonly #signal: AbortSignal;
   readonly #expires: S3Options["expires"];
+  readonly #lifecycle: BucketLifecycle;
   /**
    * Whether the server supports creating an object only if it does not exist; false after it
    * refused.
@@ -107,6 +110,9 @@ export class S3Store implements ObjectStore, RangeStore {
     this.#prefix = path === "" ? "" : `${path}/`;
     this.#signal = options.signal;
     this.#expires = options.expires;
+    this.#lifecycle = new BucketLifecycle(
+      endpoint === null ? null : (signal) => this.#readRules(signal),
+    );
     this.#uploads = options.uploads ?? {};
     this.#config = configOf(endpoint, options);
     this.#client = new sdk.S3Client(this.#config);
@@ -150,7 +156,8 @@ export class S3Store implements ObjectStore, RangeStore {
         await this.#request(watch, async (own) => {
           const answer = await this.#client.send(command, { abortSignal: own.signal });
           await receive(answer, [start, end], download, own);
-          const expiry = this.#expires && (await this.#findExpiry(answer, own));
+          // The object has arrived, so a failure to read the rules must not fail the read.
+          const expiry = this.#expires && (await this.#findExpiry(key, answer, own).catch(ignore));
           if (expiry) this.#expires?.(expiry);
         });
     } catch (error) {
@@ -167,21 +174,22 @@ export class S3Store implements ObjectStore, RangeStore {
     if (this.#expiringKey !== null) {
       const command = new this.#sdk.HeadObjectCommand(this.#at(this.#expiringKey));
       const sent = this.#client.send(command, { abortSignal: watch.signal });
-      await this.#refuseExpiry(await sent.catch(() => ({})), watch);
+      await this.#refuseExpiry(this.#expiringKey, await sent.catch(() => ({})), watch);
       this.#expiringKey = null;
     }
     const answer = await this.#upload(key, parts, {}, watch).catch((error: unknown) => {
       throw this.#described(`writing ${key}`, error);
     });
-    await this.#refuseExpiry(answer, watch).catch((error: unknown) => {
+    await this.#refuseExpiry(key, answer, watch).catch((error: unknown) => {
       this.#expiringKey = key;
       throw error;
     });
   }
 
-  async #refuseExpiry(answer: PutObjectOutput, watch: Watch): Promise<void> {
-    const expiry = await this.#findExpiry(answer, watch);
+  async #refuseExpiry(key: string, facts: ObjectFacts, watch: Watch): Promise<void> {
+    const expiry = await this.#findExpiry(key, facts, watch);
     if (expiry === null) return;
+    this.#lifecycle.forget();
     const what = `a lifecycle rule would delete offloaded records (${expiry})`;
     throw new StoreError(`${this.name}: ${what}: let it expire only old versions`, false);
   }
@@ -190,7 +198,7 @@ export class S3Store implements ObjectStore, RangeStore {
     const command = new this.#sdk.HeadObjectCommand(this.#at(key));
     try {
       const expiry = await this.#request(undefined, async (own) =>
-        this.#findExpiry(await this.#client.send(command, { abortSignal: own.signal }), own),
+        this.#findExpiry(key, await this.#client.send(command, { abortSignal: own.signal }), own),
       );
       return Date.parse(/expiry-date="(.*?)"/.exec(expiry ?? "")?.[1] ?? "") || null;
     } catch (error) {
@@ -199,26 +207,24 @@ export class S3Store implements ObjectStore, RangeStore {
     }
   }
 
-  /**
-   * Returns the lifecycle rule and date by which the bucket will delete an object, or null. It reads
-   * them from the response, which needs no extra permission. Servers other than Amazon's also report
-   * harmless rules for old versions there, so for a versioned object the bucket's configuration must
-   * confirm it.
-   */
-  async #findExpiry(
-    { Expiration: expiry, VersionId: version = "null" }: PutObjectOutput,
-    { signal: abortSignal }: Watch,
-  ): Promise<string | null> {
-    if (!expiry?.includes("expiry-date")) return null;
-    if (version === "null" || this.#config.endpoint === undefined) return expiry;
+  get areRulesUnknown(): boolean {
+    return this.#lifecycle.isUnknown;
+  }
+
+  #findExpiry(key: string, facts: ObjectFacts, { signal }: Watch): Promise<string | null> {
+    return this.#lifecycle.findExpiry(this.#prefix + key, facts, signal);
+  }
+
+  async #readRules(abortSignal: AbortSignal): ReturnType<ReadRules> {
     const command = new this.#sdk.GetBucketLifecycleConfigurationCommand({ Bucket: this.#bucket });
-    const lifecycle = await this.#client.send(command, { abortSignal }).catch(() => null);
-    const isOfCurrent = lifecycle?.Rules?.some(
-      ({ ID: id = "", Expiration: current }) =>
-        (current?.Days || current?.Date) &&
-        [id, encodeURIComponent(id)].some((each) => expiry.includes(`rule-id="${each}"`)),
-    );
-    return isOfCurrent ? expiry : null;
+    try {
+      return (await this.#client.send(command, { abortSignal })).Rules ?? [];
+    } catch (error) {
+      if (abortSignal.aborted || isTemporary(error))
+        throw this.#described("reading its lifecycle rules", error);
+      // The bucket has no rules, or the server knows no such thing.
+      return [NOT_FOUND, NOT_IMPLEMENTED].includes(statusOf(error)) ? [] : null;
+    }
   }
 
   async put(key: string, bytes: Uint8Array, isNew = false): Promise<boolean> {
@@ -517,23 +523,32 @@ const ADVICE: Readonly<Record<string, string>> = {
     "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or a role",
 };
 
-/** An error message without the parts that are about the SDK itself. */
+/** An error message without the parts that are about the SDK itself, and without a proxy's password. */
 function plain(error: Error): string {
   // Each address of the host has failed.
   if (error instanceof AggregateError) return error.errors.map(plain).join(", ");
-  return error.message.replace(/^@smithy\/\S+ - | \(configured by .*$/g, "");
+  return error.message
+    .replace(/^@smithy\/\S+ - | \(configured by .*$/g, "")
+    .replace(/(?<=:\/\/)[^\s/]*@/g, "");
 }
 
 function isTemporary(error: unknown): boolean {
   if (error instanceof StoreError) return error.isTemporary;
   const status = statusOf(error);
   if (status === NOT_IMPLEMENTED) return false;
+  if (nameOf(error) === "ERR_PROXY_TUNNEL") return !isRefusedByProxy(error);
   if (retryable.has(Object(error))) return true;
   if (ADVICE[nameOf(error)] !== undefined) return false;
   // Beyond the SDK's list: a proxy's timeout, and a conflict of two conditional writes.
   if (status >= 300) return status === 408 || status === 409;
   // The answer was garbled, or this machine's network is down.
   return "$response" in Object(error) || "syscall" in Object(error);
+}
+
+/** Node.js gives a tunnel's error a status only if the proxy has answered. */
+function isRefusedByProxy(error: unknown): boolean {
+  const { statusCode: status = 0 } = error as { statusCode?: number };
+  return status >= 400 && status < 500 && status !== 408 && status !== TOO_MANY_REQUESTS;
 }
 
 function statusOf(error: unknown): number {

@@ -91,6 +91,43 @@ test.each([
   await put(store);
 });
 
+const DAYS = "<Expiration><Days>30</Days></Expiration>";
+
+test.each([
+  ["all objects", `<Filter></Filter>${DAYS}`, "failed"],
+  ["a date", "<Expiration><Date>2100-01-01T00:00:00Z</Date></Expiration>", "failed"],
+  ["its path", `<Filter><Prefix>path/</Prefix></Filter>${DAYS}`, "failed"],
+  [
+    "large objects",
+    `<Filter><ObjectSizeGreaterThan>9</ObjectSizeGreaterThan></Filter>${DAYS}`,
+    "failed",
+  ],
+  ["another path", `<Filter><And><Prefix>logs/</Prefix></And></Filter>${DAYS}`, "stored"],
+  ["another path, in the old form", `<Prefix>logs/</Prefix>${DAYS}`, "stored"],
+  ["a tag", `<Filter><Tag><Key>a</Key><Value>b</Value></Tag></Filter>${DAYS}`, "stored"],
+  [
+    "delete markers",
+    "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>",
+    "stored",
+  ],
+])("a server that sends no header has a rule for %s", async (_, xml, kind) => {
+  const s3 = await serveS3();
+  s3.rule = { xml, isUnannounced: true };
+  const { store } = await open(`${BUCKET}/path`, null);
+  const result = await store.perform({ kind: "put", prefix: "a/1-", parts: [CONTENT] });
+  expect([result.kind, store.areRulesUnknown]).toEqual([kind, false]);
+  s3.rule = undefined;
+  await put(store);
+});
+
+test("a store says that it may not read the rules", async () => {
+  const s3 = await serveS3();
+  s3.rule = { isUnannounced: true };
+  const { store } = await open(`${BUCKET}/path`, null);
+  await put(store);
+  expect(store.areRulesUnknown).toBe(true);
+});
+
 test("a chunk is valid only unchanged, at its place, in its object", async () => {
   const folder = scratch("objects");
   const { store } = await open(folder, OLD_KEY);
