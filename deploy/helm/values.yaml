@@ -15,7 +15,7 @@ image:
   pullSecrets: []
 
 # Settings of docs/reference/settings.md, such as `topic-retention-ms: 7d` or `topic-partitions: 6`.
-# Those of the cluster count at the first start; later use `cairn settings set`.
+# A change applies with `helm upgrade`, unless it deletes more: that needs `cairn settings set`.
 settings: {}
 
 # Lines of the access policy. The client `root` may always do everything.
@@ -79,7 +79,7 @@ kafka:
 backups:
   # s3://bucket/path, or none. `helm install` needs one of them.
   to: ""
-  every: 24h
+  every: 1h
   # Older backups are deleted, such as 30d. For ever if empty.
   keep: ""
   # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Not needed if
@@ -96,13 +96,14 @@ offload:
   # s3://bucket/path; none if empty.
   to: ""
   # Whether topics offload unless they say otherwise, and how much of them stays on the volumes.
-  # These three only apply until the cluster has a value; then use `cairn settings`.
+  # A changed value applies once all pods have it. To switch allTopics off again, use `cairn settings set`.
   allTopics: false
   localRetention: ""
   localRetentionBytes: ""
   # As for backups. A node has one set of credentials, so one of the two Secrets is enough.
   credentialsSecret: ""
-  # A Secret whose entry `keys` encrypts the objects. Keep a copy elsewhere.
+  # A Secret whose entry `keys` encrypts the objects. Keep a copy elsewhere. It is required beside
+  # backups.keySecret; the entry `none` encrypts nothing.
   keySecret: ""
 
 # Fills the new volume of a single pod from a backup, with the Secrets of `backups`: docs/operate/deploy.md.

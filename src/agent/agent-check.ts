@@ -14,6 +14,7 @@ import { describeRefusal } from "../core/node/explanations.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { printNote, printResult } from "../terminal/terminal.ts";
 import { howToOwn, whyUnreadable, whyUnusable } from "../terminal/text-file.ts";
+import { compareWithNote } from "./applied-values.ts";
 import { FILE_STEPS, readOwnFiles, type StartSteps } from "./checkup/own-files.ts";
 import { allWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config.ts";
@@ -70,7 +71,7 @@ export async function checkAgent(config: AgentConfig): Promise<Findings> {
   const warnings = found.map(({ what, detail }) => `${what}: ${explainProblem(what, detail)}`);
   return {
     faults: [...new Set([...faults.values()].flat())],
-    warnings: warnings.concat(files.rules?.casbin.warnings ?? []),
+    warnings: [...warnings, ...compareWithNote(config), ...(files.rules?.casbin.warnings ?? [])],
   };
 }
 

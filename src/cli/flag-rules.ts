@@ -114,8 +114,11 @@ export function refuseIgnoredFlags(root: Command): void {
   root.hook("preAction", (_, command) => {
     const problems = problemsOf(command, typed.splice(0));
     for (const flag of repeatedFlags()) {
-      // Units and images override an agent's flags by appending others, and must still start.
-      if (command.name() === "agent")
+      // Units and images override an agent's flags by appending others, and must still start. A repeated
+      // list is rather meant to add items, which would be lost.
+      const isList = command.options.find(({ long }) => long === flag)?.flags.includes("LIST");
+      if (isList) problems.push(`${flag}: can be given only once: separate its items with commas`);
+      else if (command.name() === "agent")
         printNote(`warning: ${flag} is given more than once; only its last value counts`);
       else problems.push(`${flag}: can be given only once`);
     }

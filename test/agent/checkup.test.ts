@@ -68,6 +68,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
       messageBytesMax: 0,
       missingTopics: [],
       declaredTopics: [],
+      heldSettings: [],
       unfinishedTopics: [],
       strays: [],
       outsiders: [],

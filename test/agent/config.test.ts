@@ -69,6 +69,38 @@ test("backups stay for a day at least", () => {
   expect(load({ ...to, "backup-keep": "24h" }).backupKeep).toBe(86_400_000);
 });
 
+test("backups are hourly", () => {
+  expect(load({ "backup-to": "s3://vault/cairn" }).backup?.everyMs).toBe(3_600_000);
+});
+
+test("offloading beside encrypted backups needs a key file", () => {
+  const backups = { "backup-to": "s3://vault/cairn", "backup-key-file": "backup.key" };
+  for (const to of ["s3://vault/records", "/mnt/records"])
+    expect(refusal({ ...backups, "offload-to": to })[0]).toMatch(
+      /^offload-key-file: missing.*none/,
+    );
+  const told = { "offload-to": "s3://vault/records", "offload-key-file": "plain.key" };
+  expect(load({ ...backups, ...told }).offloadKeyFile).toBe("plain.key");
+});
+
+test.each([
+  ["retention-ms", ""],
+  ["topic-retention-ms", ""],
+  ["topic-local-retention-ms", ""],
+  ["offsets-expiry-ms", ""],
+  ["offload-keep-ms", ""],
+  ["topics", "a:retention="],
+  ["topics", "a:tombstones="],
+  ["topics", "a:compact-after="],
+])("%s %s takes no time that may be months", (name, before) => {
+  expect(refusal({ [name]: `${before}6m` })[0]).toMatch(/6min for minutes, or 180d for months/);
+  expect(refusal({ [name]: `${before}24m` })[0]).toContain("720d");
+  const read = (time: string) => load({ [name]: before + time });
+  expect(read("6min")).toMatchObject({ ...read("360s"), memory: expect.anything() });
+  expect(read("26w")).toMatchObject({ ...read("182d"), memory: expect.anything() });
+  expect(() => read("25m")).not.toThrow();
+});
+
 test("gossip beyond loopback needs keys, or the choice to do without", () => {
   const node = { "certs-dir": "certs", "bind-addr": "10.0.0.1:7946" };
   const [keys, off] = [{ "gossip-keyring-file": "keys" }, { "gossip-encryption": "off" }];

@@ -80,7 +80,7 @@ test.each<[Changes, string]>([
   [{ self: "removed", all: { isUp: false } }, ""],
   [{ missingTopics: ["orders"] }, "topics-missing"],
   [
-    { declaredTopics: [{ name: "prices", ofPolicy: "delete", ofRest: null }] },
+    { declaredTopics: [{ name: "prices", ofPolicy: "delete", ofRetention: null, ofRest: null }] },
     "topic-policy-differs",
   ],
   [{ unfinishedTopics: [{ name: "orders", restore: "orders" }] }, "restore-unfinished"],
@@ -109,6 +109,7 @@ test.each<[Changes, string]>([
     isServing: true,
     missingTopics: [],
     declaredTopics: [],
+    heldSettings: [],
     unfinishedTopics: [],
     strays: [],
     outsiders: [],

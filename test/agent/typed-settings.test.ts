@@ -7,6 +7,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
 import { isTemporaryPlace } from "../../src/agent/config/data-dir.ts";
+import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { encodeManifest, type Manifest } from "../../src/core/log/format/manifest.ts";
 import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
@@ -45,7 +46,7 @@ describe("a YAML file", () => {
     );
     expect(nodeName).toBe("0042");
     expect(clusterId).toBe(inEnvironment({ CAIRN_CLUSTER_ID: "0042" }).clusterId);
-    const tags = { version: "1.10", rack: "007", ssd: "no", empty: "", none: "null", big: "1e3" };
+    const tags = { version: "1.10", rack: "007", ssd: "no", empty: "", none: "", big: "1e3" };
     expect(gossip?.tags).toEqual(tags);
     const list = `${TLS}bind-addr: 127.0.0.1:7946\ntags: [rack=007, "zone=a b"]\n`;
     expect(read(list).gossip?.tags).toEqual({ rack: "007", zone: "a b" });
@@ -100,6 +101,34 @@ describe("a YAML file", () => {
   test("names the line of a value that is missing", () => {
     const why = refusal(() => read("node-name: n1\ndata-dir:\n"));
     expect(why).toBe(`data-dir: expected a directory, got no value (${yaml}:2)`);
+  });
+
+  test.each(["null", "~", "NULL"])("takes %s as no value of any setting", (word) => {
+    for (const name of SETTINGS.keys())
+      if (name !== "config-file")
+        expect(refusal(() => read(`${name}: ${word}\n`))).toMatch(
+          new RegExp(`^${name}: .*got no value`, "m"),
+        );
+    expect(refusal(() => read(`topics: [a, ${word}]\n`))).toContain("a topic needs a name");
+    expect(read('rack: "null"\n').rack).toBe("null");
+  });
+
+  test.each(["record: false", "offload-to: off", "data-dir: none", "certs-dir: True"])(
+    "does not take %s for a folder",
+    (line) => {
+      expect(refusal(() => read(line))).toContain(`write ./${line.split(" ")[1]}`);
+      expect(read("record: ./false").record).toBe("./false");
+    },
+  );
+
+  test("does not take the second half of a cleanup policy for a topic", () => {
+    const item = "prices:cleanup=compact,delete";
+    expect(refusal(() => read(`topics: [${item}]`))).toContain(`write "${item}" in quotes`);
+    expect(refusal(() => read(`topics: [${item}:retention=7d]`))).toContain("in quotes");
+    expect(read(`topics: ["${item}", delete]`).topics).toMatchObject([
+      { name: "prices", settings: { cleanup: "compact,delete" } },
+      { name: "delete" },
+    ]);
   });
 
   test.each(["data_dir", "DATA_DIR", "CAIRN_DATA_DIR", "--data-dir"])("accepts %s", (key) => {

@@ -104,6 +104,19 @@ mustFail((truth) => new GivenSettings(truth), {
   },
 });
 
+mustFail((truth) => new GivenSettings(truth), {
+  "settings-agreed": (r) => {
+    const set = (ms: number) => {
+      r.set(r.stage, { plan: { ...PLAN, givenMs: [DAYS, ms, DAYS] } });
+      r.control("settings", { changes: { "transactional-id-expiry-ms": ms } }).event("atEnd");
+    };
+    // One voter may raise the value, but not lower it again.
+    set(4 * DAYS);
+    expect(r.found).toEqual([]);
+    set(3 * DAYS);
+  },
+});
+
 mustFail((truth) => new SecondCheckpoint(truth), {
   "second-checkpoint": (r) => {
     const committed = { ...r.truth.safety.memberships.committed, voters: [r.leader.raft?.self] };

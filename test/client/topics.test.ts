@@ -3,6 +3,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Topic, TopicOptions, TopicReadOptions } from "../../src/client/client.ts";
+import { LETTERS_CREATION } from "../../src/client/dead-letters/waiting-topics.ts";
 import { partitionOfKey } from "../../src/core/base/partitioner.ts";
 import type { ClientRequest } from "../../src/core/ports/client-requests.ts";
 import { until } from "../api/service/stock-client.ts";
@@ -244,6 +245,29 @@ describe("an existing topic", () => {
     );
     const settings = { cleanup: "delete", retentionMs: null };
     expect(await client.describeTopic("orders")).toMatchObject({ settings });
+  });
+
+  test("fails `ifMissing` if it deletes sooner than asked", async () => {
+    const { client } = await begin();
+    const warnings = vi.spyOn(process, "emitWarning").mockReturnValue();
+    onTestFinished(() => warnings.mockRestore());
+    const ensure = (settings: object, more = {}) =>
+      client.createTopic("orders", { ...more, settings, ifMissing: true });
+    await client.configureTopic("orders", {
+      settings: { retentionMs: 9000, retentionBytes: 4096 },
+    });
+    expect(await errorOf(ensure({ retentionMs: null, retentionBytes: 8192 }))).toMatchObject({
+      code: "topic-exists",
+      message: expect.stringContaining("orders --retention unlimited --retention-bytes 8K"),
+    });
+    // The library's own topics keep the limits that an operator gave them.
+    await ensure({ retentionMs: null }, LETTERS_CREATION);
+    // Each time counts only under its own policy.
+    const tombstones = { tombstoneMs: 7 * 86_400_000 };
+    await ensure(tombstones);
+    await client.configureTopic("orders", { settings: { cleanup: "compact" } });
+    await ensure({ retentionMs: null });
+    expect((await errorOf(ensure(tombstones))).message).toContain("--tombstones 7d");
   });
 
   test("gets more partitions unless it is compacted and has records", async () => {

@@ -33,13 +33,13 @@
 {{- if and $offload.credentialsSecret (ne $offload.credentialsSecret (include "cairn.credentialsSecret" .)) }}
 {{- fail "offload.credentialsSecret: differs from backups.credentialsSecret, but a node has one set of credentials" }}
 {{- end }}
+{{- if and .Values.backups.keySecret (hasPrefix "s3://" (.Values.backups.to | default "")) $offload.to (not $offload.keySecret) (not (hasKey .Values.settings "offload-key-file")) }}
+{{- fail "offload.keySecret: missing, so backups would be encrypted and offloaded records not. Name a Secret whose entry `keys` is from `openssl rand -hex 32`, or is the word none. If plain objects exist, add none as a second line" }}
+{{- end }}
 {{- /* Only a new release must choose. `helm template` calls every rendering an installation, but looks up nothing. */}}
 {{- if and .Release.IsInstall (not $restore.from) (lookup "v1" "Secret" .Release.Namespace "") }}
 {{- if not (or .Values.backups.to (hasKey .Values.settings "backup-to")) }}
 {{- fail "backups.to: missing; name s3://bucket/path, or none if the volumes may hold the only copies" }}
-{{- end }}
-{{- if and .Values.backups.keySecret $offload.to (not $offload.keySecret) (not (hasKey .Values.settings "offload-key-file")) }}
-{{- fail "offload.keySecret: missing, so backups would be encrypted and offloaded records not. Name a Secret whose entry `keys` is from `openssl rand -hex 32`, or is the word none" }}
 {{- end }}
 {{- end }}
 {{- $gossip := .Values.gossip | default dict }}

@@ -73,7 +73,10 @@ export class OffloadRun {
     const context = this.#makeContext();
     const steps = new Steps(context);
     const check = new StoreCheck(steps, new ObjectTotals());
-    const retention = { ageLimitOf: (_: unknown, limitMs: number) => limitMs };
+    const retention = {
+      ageLimitOf: (_: unknown, limitMs: number) => limitMs,
+      findWaitingTopics: () => () => false,
+    };
     const expiry = new ObjectExpiry(steps, check, retention);
     this.#sweep = new ObjectSweep(steps, check, retention);
     this.#jobs = [

@@ -35,6 +35,7 @@ export interface ClusterView
     | "logTimeMs"
     | "missingTopics"
     | "declaredTopics"
+    | "heldSettings"
     | "unfinishedTopics"
     | "strays"
     | "outsiders"
@@ -263,6 +264,7 @@ function* ofTopics({
   heldRetention,
   missingTopics,
   declaredTopics,
+  heldSettings,
   unfinishedTopics,
   allows,
 }: ClusterView): Findings {
@@ -278,6 +280,13 @@ function* ofTopics({
   yield* naming("topics-missing", missingTopics, maySee);
   const withOtherPolicy = declaredTopics.flatMap(({ name, ofPolicy }) => (ofPolicy ? name : []));
   yield* naming("topic-policy-differs", withOtherPolicy, maySee);
+  const deletingSooner = declaredTopics.flatMap(({ name, ofRetention }) =>
+    ofRetention ? name : [],
+  );
+  yield* naming("topic-deletes-sooner", deletingSooner, maySee);
+  const holds = heldSettings.map(({ what }) => what);
+  const shown = heldSettings.filter(({ topic }) => topic === null || maySee(topic));
+  yield* naming("setting-held", holds, (hold) => shown.some(({ what }) => what === hold));
   const hidden = unfinishedTopics.flatMap(({ name }) => (maySee(name) ? [] : name));
   const restores = unfinishedTopics.flatMap(({ name, restore }) =>
     maySee(name) ? `${name} (restore-topic ${restore})` : [],

@@ -1,5 +1,5 @@
 // Reads the configuration file of an agent: YAML whose texts stay as they were typed. For YAML,
-// 0042 and 1.10 are numbers and an empty value is null; for a name or a tag they are text.
+// 0042 and 1.10 are numbers; for a name or a tag they are text. `null` and `~` are no value, like a blank.
 
 import { createRequire } from "node:module";
 import type { Document } from "yaml";
@@ -102,5 +102,5 @@ function typedOf(node: unknown, document: Document): unknown {
 
 function textOf(node: unknown): string {
   if (!yaml().isScalar(node)) return node === null ? "" : String(node);
-  return node.source ?? String(node.value ?? "");
+  return node.value === null ? "" : (node.source ?? String(node.value));
 }

@@ -4,7 +4,12 @@
 import path from "node:path";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { splitHostPort } from "../../core/base/address.ts";
-import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
+import {
+  parseCount,
+  parseSize,
+  parseTime,
+  validateRetention,
+} from "../../core/base/encoding/units.ts";
 import { BASE_LEVEL, FEATURE_LEVEL_MAX } from "../../core/base/features.ts";
 import { ANY_RACK } from "../../core/base/kafka-addresses.ts";
 import {
@@ -49,7 +54,12 @@ function text<Value>(rule: string, parse: (text: string) => Value | Refusal): Pa
     typeof given === "string" && given.trim() !== "" ? parse(given.trim()) : new Refusal(rule);
 }
 
+/** People write these to switch a setting on or off. */
+const NO_PATH = /^(?:null|true|false|on|off|yes|no|none)$/i;
+
 function fileOf(value: string): string | Refusal {
+  if (NO_PATH.test(value))
+    return new Refusal(`expected a path: leave the setting out, or write ./${value} for that name`);
   const found = fileNamed(value);
   return "file" in found ? found.file : new Refusal(found.fault);
 }
@@ -73,7 +83,7 @@ function onOff(value: unknown): boolean | Refusal {
   return new Refusal("expected true or false");
 }
 
-const DURATION_RULE = "expected a number with s, m, h or d, such as 15m";
+const DURATION_RULE = "expected a number with s, m, h, d or w, such as 15m";
 
 /** 10 seconds to 10 years, in ms. */
 const duration = text(DURATION_RULE, (value): number | Refusal => {
@@ -246,6 +256,14 @@ export const FEATURE_LEVEL: Kind<number> = kind("N", (given) => {
     `this version runs at no level below ${BASE_LEVEL}: remove the setting from every member`,
   );
 });
+
+/** Refuses a time that may be meant as months. */
+export function asRetention({ argument, parse }: Kind<number>): Kind<number> {
+  return kind(argument, (value) => {
+    const ambiguity = validateRetention(String(value));
+    return ambiguity === null ? parse(value) : new Refusal(ambiguity);
+  });
+}
 
 /** Also takes -1, "unlimited" or a huge number, which leave the setting unset. */
 export function orUnlimited({ argument, parse }: Kind<number>): Kind<number | null> {

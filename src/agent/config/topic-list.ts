@@ -14,6 +14,7 @@ import { type SettingFlags, settingsOf } from "../../terminal/notation/topic-set
 import { Refusal } from "./setting-values.ts";
 
 const RULE = "expected NAME[:PARTITIONS][:SETTING=VALUE],... such as orders:3:retention=7d,audit";
+const SPLIT_POLICY = /cleanup=(?:compact,delete|delete,compact)(?::[^,]*)?$/;
 /** The leader creates all of them in one turn. */
 const TOPICS_MAX = 200;
 
@@ -37,6 +38,12 @@ export function topicList(value: unknown): readonly DeclaredTopic[] | Refusal {
   if (!Array.isArray(items) || items.some((item) => typeof item !== "string"))
     return new Refusal(RULE);
   if (items.length > TOPICS_MAX) return new Refusal(`expected at most ${TOPICS_MAX} topics`);
+  // YAML splits `[prices:cleanup=compact,delete]` at the comma.
+  const split = items.findIndex((item, at) => SPLIT_POLICY.test(`${items[at - 1]},${item}`));
+  if (split > 0)
+    return new Refusal(
+      `the comma begins another topic: write "${items[split - 1]},${items[split]}" in quotes, or change the order of the topics`,
+    );
   try {
     const topics = items.map(parseTopic);
     const names = topics.map(({ name }) => name.toLowerCase());

@@ -31,7 +31,10 @@ export function addTopics(root: Command): void {
   const add = adderTo(topics);
   withSettings(add("create <NAME>", "Create a topic.", "create orders --partitions 3"))
     .option("--partitions <N>", "how many; more can be added later [the cluster's]")
-    .option("--if-missing", "leave an existing topic as it is; fail only if --cleanup differs")
+    .option(
+      "--if-missing",
+      "leave an existing topic as it is; fail if it has another --cleanup, or deletes sooner",
+    )
     .action(async (name, flags) => (await module()).runTopicCreate(name, flags));
   add("list", "List the topics.", "list", "one JSON object per topic")
     .option("--sizes", "add the space of each topic on disk and in object storage")

@@ -3,15 +3,19 @@
 
 import type { TopicSettings } from "../../core/entries/topics.ts";
 import { CairnError } from "../errors.ts";
-import type { CreateTopicOptions, Topics } from "../topics.ts";
+import { ACCEPTS_RETENTION, type CreateTopicOptions, type Topics } from "../topics.ts";
 
-export const KEEPING_ALL: Partial<TopicSettings> = {
+const KEEPING_ALL: Partial<TopicSettings> = {
   cleanup: "delete",
   retentionMs: null,
   retentionBytes: null,
 };
 
-export const LETTERS_CREATION: CreateTopicOptions = { settings: KEEPING_ALL, ifMissing: true };
+export const LETTERS_CREATION: CreateTopicOptions = {
+  settings: KEEPING_ALL,
+  ifMissing: true,
+  ...{ [ACCEPTS_RETENTION]: true },
+};
 
 /**
  * Exempts an existing topic from the cluster's retention; the topic's own limits stay. Rejects if the

@@ -166,6 +166,10 @@ export const AGENT_PROBLEMS = {
     "a lifecycle rule of the bucket will delete objects that newer backups still need",
     "let that rule expire only old versions, and delete old backups with backup-keep",
   ),
+  "lifecycle-unknown": warning(
+    "it cannot read the lifecycle rules of the bucket for offloading, so a rule may delete records unnoticed",
+    "give its key s3:GetLifecycleConfiguration, or make sure that no rule expires current objects",
+  ),
   "offloaded-objects-missing": fault(
     "the store lacks objects of offloaded records, which readers and the newest backup need",
     "list them with `cairn backup verify`, and put them back from the bucket's versions or replica",
@@ -250,6 +254,10 @@ export const AGENT_PROBLEMS = {
     "topics in the setting topics do not exist",
     "create them with `cairn topics create`, or take them out of the setting",
   ),
+  "topic-deletes-sooner": warning(
+    "topics delete records sooner than the setting topics declares",
+    "change them with `cairn topics configure`, or correct the setting",
+  ),
   "topic-policy-differs": fault(
     "topics have another cleanup policy than the setting topics declares, and may lose records by it",
     "change it with `cairn topics configure NAME --cleanup POLICY`, or correct the setting",
@@ -281,6 +289,10 @@ export const AGENT_PROBLEMS = {
   "setting-pending": warning(
     "its configuration has a setting of the cluster that does not apply yet",
     "apply it with `cairn settings set`, give it to all voters, or remove it and restart the agent",
+  ),
+  "setting-held": warning(
+    "a configuration keeps more than the cluster did, and applies because the log does not say which is newer",
+    "choose a value with one of these commands",
   ),
   "setting-ignored": warning(
     "its configuration has other values than the cluster, whose values count",

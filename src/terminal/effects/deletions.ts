@@ -37,6 +37,7 @@ const UNITS: Readonly<Record<string, string>> = {
   ms: "millisecond",
   s: "second",
   m: "minute",
+  min: "minute",
   h: "hour",
   d: "day",
 };

@@ -1,6 +1,12 @@
 // A topic's settings as people write them in flags and in the console's form, such as 7d or 10G.
 
-import { parseSize, parseTime, SIZE_UNITS, TIME_UNITS } from "../../core/base/encoding/units.ts";
+import {
+  formatTime,
+  parseSize,
+  parseTime,
+  SIZE_UNITS,
+  validateRetention,
+} from "../../core/base/encoding/units.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import { IDEMPOTENCY_WINDOW_MS_MAX } from "../../core/entries/idempotency.ts";
 import {
@@ -38,8 +44,11 @@ function isUnlimited(text: string, amount: number): boolean {
 export function timeOf(flag: string, text: string): number | null {
   const ms = parseTime(text);
   if (isUnlimited(text, ms)) return null;
+  const ambiguity = validateRetention(text);
+  if (ambiguity !== null)
+    throw new CommandError(`${flag}: ${ambiguity}, got "${text}"`, EXIT.usage);
   if (ms >= (/\d$/.test(text) ? DAY_MS : 0)) return ms;
-  const known = `a time such as 7d, 12h, 30m, 90s or 500ms, or \`${UNLIMITED}\``;
+  const known = `a time such as 26w, 7d, 12h, 30min, 90s or 500ms, or \`${UNLIMITED}\``;
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }
 
@@ -130,11 +139,7 @@ export function partitionsOf({ partitions }: { readonly partitions?: string }): 
 }
 
 /** In the largest unit that divides it, as the flags take it. */
-export function timeText(ms: number): string {
-  const units = Object.entries(TIME_UNITS);
-  const [unit, size] = units.find(([, one]) => ms % one === 0) ?? ["ms", 1];
-  return `${ms / size}${unit}`;
-}
+export const timeText: (ms: number) => string = formatTime;
 
 /** With one decimal, for sizes that nobody types again. */
 export function roundedSize(bytes: number): string {

@@ -205,7 +205,7 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     const settings = parseAllDocuments(text)[0]?.toJS();
     expect(settings).toMatchObject({
       "backup-to": "s3://backups/orders",
-      "backup-every": "24h",
+      "backup-every": "1h",
       "backup-keep": "30d",
       "s3-credentials-dir": "/s3-credentials",
       "backup-key-file": "/backup-key/keys",
@@ -236,6 +236,8 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     expect(podOf(objects).volumes).toContainEqual(secretVolume("offload-key", "k"));
     expect(JSON.stringify(objectsOf())).not.toContain("offload");
     expect(() => objectsOf("offload.allTopics=true")).toThrow("needs offload.to");
+    const plain = ['offload.to="s3://a/c"', 'backups.to="s3://a/b"', 'backups.keySecret="k"'];
+    expect(() => objectsOf(...plain)).toThrow("offload.keySecret: missing");
     const two = [`offload=${JSON.stringify(offload)}`, 'backups.credentialsSecret="other"'];
     expect(() => objectsOf(...two)).toThrow("one set of credentials");
   });

@@ -34,7 +34,7 @@ async function listed(): Promise<string[]> {
     .map(({ name, partitions, settings }) => `${name} ${partitions.length} ${settings.cleanup}`);
 }
 
-test("a lone voter creates the missing ones at each start, and changes none", async () => {
+test("a lone voter creates the missing ones at each start, and makes none delete more", async () => {
   const flags = "--bootstrap --data-dir alone --topic-partitions 2";
   const first = await ready(0, flags, "a:3,b:cleanup=compact,c,e");
   expect(await listed()).toEqual(["a 3 delete", "b 2 compact", "c 2 delete", "e 2 delete"]);

@@ -23,13 +23,17 @@ const FAILURES_MAX = 6;
 export class ObjectExpiry {
   readonly #steps: Steps;
   readonly #check: StoreCheck;
-  readonly #retention: Pick<Retention, "ageLimitOf">;
+  readonly #retention: Pick<Retention, "ageLimitOf" | "findWaitingTopics">;
   /** For the oldest object of a topic: it had untrimmed records when the starts had this sum. */
   readonly #checked = new WeakMap<ObjectRow, number>();
   /** For the oldest object of a topic: how often its expiry has failed although the store answered. */
   readonly #failures = new WeakMap<ObjectRow, number>();
 
-  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "ageLimitOf">) {
+  constructor(
+    steps: Steps,
+    check: StoreCheck,
+    retention: Pick<Retention, "ageLimitOf" | "findWaitingTopics">,
+  ) {
     this.#steps = steps;
     this.#check = check;
     this.#retention = retention;
@@ -85,6 +89,7 @@ export class ObjectExpiry {
     const topics = this.#topics;
     const topic = topics.withId(topicId);
     if (topic === null || topics.isChanging(topic)) return 0;
+    if (this.#retention.findWaitingTopics()(topic.name)) return 0;
     const { retentionMs } = topics.settingsOf(topic);
     const limitMs = retentionMs === null ? null : this.#retention.ageLimitOf(now(), retentionMs);
     if (limitMs === null) return 0;

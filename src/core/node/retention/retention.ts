@@ -24,7 +24,13 @@ import type { Gate, Leadership } from "../gate.ts";
 import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
-import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
+import {
+  type FindWaitingTopics,
+  NONE_WAITING,
+  nextCheck,
+  TopicRetention,
+  trimFor,
+} from "./topic-retention.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
@@ -36,6 +42,7 @@ export interface HeldRetention {
 }
 
 export class Retention implements Duty {
+  readonly findWaitingTopics: FindWaitingTopics;
   readonly #agreedLimits: () => RetentionLimits;
   #limits: RetentionLimits;
   readonly #replica: Replica;
@@ -61,7 +68,9 @@ export class Retention implements Duty {
     clocks: Clocks,
     notice: ReportNotice,
     isPaused: () => boolean = () => false,
+    findWaitingTopics: FindWaitingTopics = NONE_WAITING,
   ) {
+    this.findWaitingTopics = findWaitingTopics;
     this.#isPaused = isPaused;
     this.#agreedLimits = agreedLimits;
     this.#limits = agreedLimits();
@@ -69,7 +78,7 @@ export class Retention implements Duty {
     this.#gate = gate;
     this.#clocks = clocks;
     this.#ages = new AgeGuard(replica, clocks, notice);
-    this.#sweep = new TopicRetention(replica, gate, this.#limits);
+    this.#sweep = new TopicRetention(replica, gate, this.#limits, findWaitingTopics);
   }
 
   get deadline(): Instant {

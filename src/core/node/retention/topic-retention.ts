@@ -47,6 +47,10 @@ const NO_LIMITS: RetentionLimits = { bytesMax: null, ageMsMax: null };
 /** The age by the clocks at which records exceed a limit of so many ms; null while it is not known. */
 export type AgeLimitOf = (ageMsMax: number) => number | null;
 
+/** Returns a test for the topics whose longer retention is not in the log yet. Nothing of them may expire. */
+export type FindWaitingTopics = () => (topic: string) => boolean;
+export const NONE_WAITING: FindWaitingTopics = () => () => false;
+
 /** When to check ages again, if nothing is due before `ms` have passed. */
 export function nextCheck(now: Instant, ms: number): Instant {
   return after(now, Math.min(PAUSE_MOST, Math.max(PAUSE_LEAST, millis(ms))) as Micros);
@@ -79,6 +83,7 @@ export class TopicRetention {
   hasAgeingRecords = false;
   readonly #replica: RetainedLog;
   readonly #gate: Gate;
+  readonly #findWaitingTopics: FindWaitingTopics;
   #nodeLimits: RetentionLimits;
   /** When the next sweep begins. */
   #next: Instant = NEVER;
@@ -94,7 +99,13 @@ export class TopicRetention {
   #trimming: Leadership | null = null;
 
   /** The node's own limits are those of `default`. */
-  constructor(replica: RetainedLog, gate: Gate, nodeLimits: RetentionLimits = NO_LIMITS) {
+  constructor(
+    replica: RetainedLog,
+    gate: Gate,
+    nodeLimits: RetentionLimits = NO_LIMITS,
+    findWaitingTopics: FindWaitingTopics = NONE_WAITING,
+  ) {
+    this.#findWaitingTopics = findWaitingTopics;
     this.#nodeLimits = nodeLimits;
     this.#replica = replica;
     this.#gate = gate;
@@ -260,10 +271,12 @@ export class TopicRetention {
       return;
     }
     let open = 0;
+    const isWaiting = this.#findWaitingTopics();
     for (const each of excess) {
       const draft = this.#isAsSearched(each.partition, searched) ? trimFor(state, each) : null;
       if (draft === null) continue;
       const topic = state.topics.get(state.topics.placeOf(each.partition)?.topic ?? "");
+      if (topic !== null && topic.name !== DEFAULT_TOPIC && isWaiting(topic.name)) continue;
       assert(
         topic?.settings.cleanup !== "compact",
         "retention spares a compacted topic",

@@ -119,6 +119,24 @@ test("no trim is put behind a change of the limits that is not committed yet", (
   expect(proposed).toHaveLength(1);
 });
 
+test("no trim is proposed while a longer retention waits for the log", () => {
+  let isWaiting = true;
+  retention = new TopicRetention(
+    replica as never,
+    gateOf(replica),
+    undefined,
+    () => () => isWaiting,
+  );
+  retention.advance(at(1), true, time, (ms) => ms);
+  found(at(2), [excess(1, 7)]);
+  expect(proposed).toEqual([]);
+  isWaiting = false;
+  retention.rolled(at(3));
+  retention.advance(at(3), true, time, (ms) => ms);
+  found(at(3), [excess(1, 7)]);
+  expect(proposed).toHaveLength(1);
+});
+
 test("no trim follows a search that began before the cluster's retention changed", () => {
   retention.advance(at(1), true, time, (ms) => ms);
   replica.state.settings = { committed: withStandards({ "topic-retention-ms": 9 * HOUR }) };

@@ -101,11 +101,11 @@ test("without a terminal, a command says what would go, and needs --yes", async 
   const before = await cluster.client.describeTopic("scripted");
   const refused = [
     "admin trim 4 --topic scripted",
-    "topics configure scripted --retention 3m",
+    "topics configure scripted --retention 3min",
     "topics configure scripted --cleanup compact",
     "topics configure scripted --partitions 2",
-    "settings set topic-retention-ms=3m",
-    "settings set offload-keep-ms=1m",
+    "settings set topic-retention-ms=3min",
+    "settings set offload-keep-ms=1min",
   ];
   for (const line of refused)
     expect(await run(line), line).toMatchObject({
@@ -124,7 +124,7 @@ test("without a terminal, a command says what would go, and needs --yes", async 
 test("a change that can delete nothing needs no --yes", async () => {
   await cluster.client.createTopic("new");
   for (const line of [
-    "topics configure new --retention 3m --cleanup compact,delete --partitions 2",
+    "topics configure new --retention 3min --cleanup compact,delete --partitions 2",
     "topics configure orders --retention 30d",
     "admin trim 0 --topic orders",
     "upgrade finish",
@@ -153,9 +153,9 @@ test("a reader that has gone does not turn a failure into success", async () => 
 test.runIf(hasTerminal)("at a terminal, each of them asks first", async () => {
   await fill("asked", 10);
   const lines = [
-    "topics configure asked --retention 3m",
+    "topics configure asked --retention 3min",
     "admin trim 4 --topic asked",
-    "settings set topic-retention-ms=3m",
+    "settings set topic-retention-ms=3min",
   ];
   for (const { code } of await Promise.all(lines.map((line) => atTerminal(line, "n"))))
     expect(code).toBe(1);
