@@ -3,6 +3,8 @@
 // error is reported with its line instead of silently denying access.
 
 import { type Enforcer, type Model, newEnforcer, newModelFromString } from "casbin";
+import { TOPICS } from "../../api/service/access.ts";
+import { parseRetryTopic } from "../../core/base/dead-letters.ts";
 import type { Authorizer } from "../../core/ports/authorizer.ts";
 import { type Comparisons, comparisonsOf, definitionIn } from "./comparisons.ts";
 import { DecisionCache } from "./decision-cache.ts";
@@ -117,6 +119,8 @@ export class CasbinAuthorizer implements Authorizer {
     const request = [subject.normalize(), object.normalize(), action] as const;
     const found = this.#index.find(...request);
     if (this.#cache === null) return { isAllowed: found.length > 0, by: found[0] ?? null };
+    const inherited = this.#explainSource(subject, object, action);
+    if (inherited?.isAllowed === false && inherited.by !== null) return inherited;
     // Casbin sees only the rules that can match. It treats an empty policy specially.
     const rules = found.length > 0 ? found : this.#firstRule;
     const definition = definitionOf(this.#enforcer.getModel(), "p");
@@ -128,6 +132,13 @@ export class CasbinAuthorizer implements Authorizer {
       // The matcher cannot evaluate some names, such as a bad pattern. They have no rights.
       return { isAllowed: false, by: null };
     }
+  }
+
+  /** A line that denies reading a topic also covers its retry topics, which hold copies of its records. */
+  #explainSource(subject: string, object: string, action: string): Explained | null {
+    if (action !== "consume" || !object.startsWith(TOPICS)) return null;
+    const source = parseRetryTopic(object.slice(TOPICS.length))?.source;
+    return source === undefined ? null : this.explain(subject, TOPICS + source, action);
   }
 
   allows(subject: string, object: string, action: string): boolean {

@@ -211,7 +211,7 @@ export const ROLE_PREFIX = "role:";
 /** Prefix of the objects that are cursors: `cursor/NAME`. */
 const CURSORS = "cursor/";
 /** Prefix of the objects that are topics: `topic/NAME`. */
-const TOPICS = "topic/";
+export const TOPICS = "topic/";
 /** Prefix of the objects that are consumer groups: `group/NAME`. */
 const GROUPS = "group/";
 /** Prefix of the objects that are transactional ids: `transaction/ID`. */

@@ -105,6 +105,12 @@ describe("Casbin", () => {
       isAllowed: false,
       by: { line: 2 },
     });
+    const secret = await open(
+      "p, ann, topic/g.retry-1m.a, consume, allow\np, ann, topic/g.retry-1m.b, consume, allow\np, ann, topic/a, consume, deny\n",
+      model,
+    );
+    const reads = (topic: string) => secret.allows("ann", `topic/${topic}`, "consume");
+    expect([reads("g.retry-1m.a"), reads("g.retry-1m.b")]).toEqual([false, true]);
   });
 
   test("does not confuse two names, wherever they are split", async () => {

@@ -1,6 +1,7 @@
 // Finds the rule of the log that decides a request, with the meaning that Kafka gives to its ACLs: a
 // denial always wins, and a right to use a resource includes the right to describe it.
 
+import { parseRetryTopic } from "../../../core/base/dead-letters.ts";
 import {
   type AccessRule,
   EVERY,
@@ -29,6 +30,8 @@ const IMPLIED_BY: Readonly<Partial<Record<Operation, readonly Operation[]>>> = {
 
 /** A rule that denies the use; else one that allows it; else null. */
 export function ruleFor(view: AccessView, who: Requester, use: Use): AccessRule | null {
+  const inherited = findSourceDenial(view, who, use);
+  if (inherited !== null) return inherited;
   let allowing: AccessRule | null = null;
   for (const subject of [who.subject.normalize(), EVERY]) {
     const { byName, prefixLengths } = indexOf(view.rulesOf(subject));
@@ -44,6 +47,18 @@ export function ruleFor(view: AccessView, who: Requester, use: Use): AccessRule 
     }
   }
   return allowing;
+}
+
+/**
+ * A retry topic holds copies of its source's records, so a denial to see the source covers it too.
+ * Other denials do not: a worker writes and trims the retry topics of a source that it may only read.
+ */
+function findSourceDenial(view: AccessView, who: Requester, use: Use): AccessRule | null {
+  const isSeeing =
+    use.type === "topic" && (use.operation === "read" || use.operation === "describe");
+  const source = isSeeing ? parseRetryTopic(use.name)?.source : undefined;
+  const rule = source === undefined ? null : ruleFor(view, who, { ...use, name: source });
+  return rule?.permission === "deny" ? rule : null;
 }
 
 /** A rule that allows anything at all. */
