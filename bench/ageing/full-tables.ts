@@ -31,7 +31,7 @@ export function runFullTables(isQuick: boolean): Row[] {
     rowOf("the first checkpoint", checkpointStepMs(state)),
     rowOf("the next checkpoint", checkpointStepMs(state)),
     longest("metrics of the limits", () => {
-      for (const name of LIMIT_NAMES) usageOf(state, name, leader.time);
+      for (const name of LIMIT_NAMES) usageOf(state, name, leader.time, Infinity);
     }),
     longest("the largest users of a limit", (lap) => {
       for (const name of LIMIT_NAMES) if (largestUsers(state, name) !== "") lap();

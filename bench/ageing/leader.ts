@@ -37,7 +37,8 @@ export class Leader {
     this.#expiry = new Expiry({
       options: {},
       replica: this as unknown as ExpiryParts["replica"],
-      clocks: { stamp: () => this.time },
+      clocks: { stamp: () => this.time, leadershipChangedAt: 0 as Instant },
+      tableBytesMax: () => Infinity,
       gate: soloGate(this),
       retention: { needsTime: () => false },
       notice: () => undefined,

@@ -144,9 +144,12 @@ export const TABLE_CASES: Readonly<Record<string, LimitCase>> = {
     },
   },
   "idempotency-keys": {
-    limit: CLUSTER_SETTINGS["idempotency-keys-max"].standard,
-    prepare: ({ client }) =>
-      client.createTopic("keyed", { settings: { idempotencyWindowMs: 3_600_000 } }),
+    // One topic may have nine tenths of the table, which has about this size with 256 MB.
+    limit: 24_000,
+    async prepare({ client }) {
+      await client.changeSettings({ "idempotency-keys-max": 26_666 });
+      await client.createTopic("keyed", { settings: { idempotencyWindowMs: 3_600_000 } });
+    },
     reach: fill(ONE_BY_ONE, ({ client }, nth) =>
       client.topic("keyed").append([{ value: "v" }], { idempotencyKey: `key-${nth}` }),
     ),

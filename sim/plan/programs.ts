@@ -178,7 +178,8 @@ export const program = z.discriminatedUnion("kind", [
     kind: z.literal("repeating-callers"),
     ...common,
     partitions: z.int().min(1).default(2),
-    windowMs: z.int().min(1).default(120_000),
+    /** Null: the topic sets none. */
+    windowMs: z.int().min(1).nullable().default(120_000),
   }),
   /** Each time it restores a topic, in runs that are killed or overlap, while a client tries to use it. */
   z.strictObject({ kind: z.literal("topic-restorer"), ...common }),

@@ -52,7 +52,8 @@ export class RepeatingCallers {
     const { context } = this.#environment;
     const { partitions, windowMs: idempotencyWindowMs } = this.#planned;
     const limits = { retentionMs: null, retentionBytes: null, cleanup: "delete" } as const;
-    const options = { partitions, settings: { ...limits, idempotencyWindowMs }, ifMissing: true };
+    const settings = { ...limits, ...(idempotencyWindowMs !== null && { idempotencyWindowMs }) };
+    const options = { partitions, settings, ifMissing: true };
     for (; !context.isClosing; await sleep(RETRY_MS)) {
       const error = await outcomeOf(this.#clients[0].createTopic(KEYED_TOPIC, options));
       if (error === undefined) return true;

@@ -66,3 +66,19 @@ test.each(["", "k".repeat(256), "\ud800", 7, null])("a bad key is refused: %#", 
   const error = await errorOf(orders.append(records, { idempotencyKey: key as string }));
   expect([error.code, servers.cluster.texts]).toEqual(["malformed", []]);
 });
+
+test("callers that a full table has refused send one retry at a time, and know that nothing was stored", async () => {
+  const { node } = await servers.start("n1");
+  const client = servers.client({ timeoutMs: 2500 });
+  const instead = { code: "overloaded", what: "idempotency keys", retryAfterMs: 1000 } as const;
+  node.mishaps.push(...Array.from({ length: 1000 }, () => ({ instead })));
+  const errors = await Promise.all(
+    Array.from({ length: 50 }, (_, nth) =>
+      errorOf(client.append(records, { idempotencyKey: `${nth}` })),
+    ),
+  );
+  expect(
+    new Set(errors.map(({ code, isOutcomeUnknown }) => `${code} ${isOutcomeUnknown}`)),
+  ).toEqual(new Set(["overloaded false"]));
+  expect(1000 - node.mishaps.length).toBeLessThan(100);
+});

@@ -712,6 +712,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "keys-expire-while-clocks-are-behind": ({ archives }) => {
     expect(archives.count("overloaded")).toBeGreaterThan(0);
   },
+  "keys-outlive-their-two-minutes": ({ archives }) => {
+    expect(archives.count("idempotency-key-reused")).toBeGreaterThan(0);
+  },
   "large-batch-waits-for-added-space": ({ archives }) => {
     expect(archives.count("disk-filling")).toBeGreaterThan(0);
   },

@@ -17,7 +17,9 @@ const withSettings = (command: Command) =>
     .addOption(
       rare("--compression <TYPE>", "of cold records: producer, gzip or uncompressed [producer]"),
     )
-    .addOption(rare("--idempotency-window <TIME>", "how long idempotency keys are remembered [2m]"))
+    .addOption(
+      rare("--idempotency-window <TIME>", "how long idempotency keys are remembered [up to 1d]"),
+    )
     .addOption(rare("--compact-after <TIME>", "compact only records that are older [0s]"))
     .addOption(rare("--tombstones <TIME>", "how long the deletion of a key stays [1d]"));
 

@@ -28,7 +28,7 @@ const FIELDS: Readonly<Record<Setting, { label: string; hint?: string; effect?: 
   },
   compactAfter: { label: "Compact after", hint: "1h" },
   tombstones: { label: "Keep tombstones", hint: "1d" },
-  idempotencyWindow: { label: "Idempotency window", hint: "2m" },
+  idempotencyWindow: { label: "Idempotency window", hint: "up to 1d" },
   compression: {
     label: "Compression",
     effect: "It applies to cold records. Every codec is stored as gzip.",

@@ -7,8 +7,10 @@
 import { readU32, writeU16, writeU32 } from "../base/encoding/bytes.ts";
 import { invalid, type Layout } from "../base/encoding/layout.ts";
 
-/** The window of a topic that sets none, and of `default`. */
+/** A topic that sets no window keeps each key for at least this long. */
 export const IDEMPOTENCY_WINDOW_MS = 120_000;
+/** Such a topic keeps a key for this long while the table has free space. */
+export const IDEMPOTENCY_KEPT_MS: number = 24 * 3_600_000;
 export const IDEMPOTENCY_WINDOW_MS_MAX: number = 30 * 24 * 3_600_000;
 export const IDEMPOTENCY_KEY_BYTES_MAX = 255;
 export const KEY_HASH_BYTES = 12;

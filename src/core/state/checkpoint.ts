@@ -30,7 +30,7 @@ import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../entries/topics.ts";
 import { type AccessCheckpoint, decodeAccess, encodeAccess } from "./access.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
-import { decodeKeys, encodeKeys, type StoredKey } from "./idempotency-keys.ts";
+import { decodeKeys, encodeKeys, type KeyRow } from "./idempotency-keys.ts";
 import { decodeGaps, encodeGaps, type Gap } from "./idle-clock.ts";
 import { decodeOffload, encodeOffload, type OffloadCheckpoint } from "./offload-checkpoint.ts";
 import type { Producer } from "./producers.ts";
@@ -90,7 +90,7 @@ export interface CheckpointState {
   /** Absent until users and rules in the log are enabled. */
   readonly access?: AccessCheckpoint | undefined;
   /** Idempotency keys, the oldest first. */
-  readonly keys?: readonly StoredKey[] | undefined;
+  readonly keys?: readonly KeyRow[] | undefined;
   /** The state of the user's state machine; empty if there is none. */
   readonly machine: FrozenBytes;
 }

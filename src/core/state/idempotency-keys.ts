@@ -1,9 +1,8 @@
 // The idempotency keys of recent appends, each with the place of its records. Members add a key with its
-// entry, and remove it when an entry names it (idle-rows.ts). Only the leader's admission applies the
+// entry, and remove it when an entry names it (idle-keys.ts). Only the leader's admission applies the
 // window and the limit, so those rules can change without a feature level.
 
 import { getU64, readU32, viewOf, writeU32, writeU64 } from "../base/encoding/bytes.ts";
-import type { Fault } from "../base/faults.ts";
 import {
   isCount,
   type LogIndex,
@@ -19,12 +18,12 @@ import {
   readIdempotency,
   writeIdempotency,
 } from "../entries/idempotency.ts";
-import { PARTITIONS_MAX } from "../entries/topics.ts";
 import { type History, VersionedMap } from "./history.ts";
 import { inSlices, type Steps, sorted } from "./steps.ts";
 import { UseOrder } from "./use-order.ts";
 
-export interface StoredKey extends Idempotency {
+/** A key as a checkpoint has it. */
+export interface KeyRow extends Idempotency {
   readonly partition: PartitionId;
   /** The offset of the append's first record. */
   readonly offset: Offset;
@@ -34,52 +33,87 @@ export interface StoredKey extends Idempotency {
   readonly timestamp: WallMs;
 }
 
-export const KEYS_FULL: Fault = {
-  code: "overloaded",
-  what: "idempotency keys (the cluster's setting idempotency-keys-max)",
-  retryAfterMs: 1000,
-};
+export interface StoredKey extends KeyRow {
+  /** Empty if the topic was deleted before the checkpoint from which the key was restored. */
+  readonly topic: string;
+}
+
+/** The keys of all topics that have had one name. */
+export interface TopicKeys {
+  readonly name: string;
+  readonly count: number;
+  /** The oldest first. */
+  readonly order: UseOrder<StoredKey>;
+}
 
 export class KeyTable {
-  /** The oldest first. */
-  readonly order: UseOrder<StoredKey> = new UseOrder(({ index }) => index);
   readonly #byHash: VersionedMap<string, StoredKey>;
+  /** Has only the topics with keys. */
+  readonly #byTopic: VersionedMap<string, TopicKeys>;
+  readonly #findTopic: (partition: PartitionId) => string;
 
-  /** `keys` are those of a checkpoint, the oldest first. */
-  constructor(history: History, keys: readonly StoredKey[] = []) {
-    this.#byHash = new VersionedMap(history, () => this.order);
-    for (const key of keys) this.#byHash.set(key.keyHash, key);
+  /** `rows` are those of a checkpoint, the oldest first. */
+  constructor(
+    history: History,
+    findTopic: (partition: PartitionId) => string,
+    rows: readonly KeyRow[] = [],
+  ) {
+    this.#findTopic = findTopic;
+    this.#byTopic = new VersionedMap(history);
+    this.#byHash = new VersionedMap(
+      history,
+      ({ topic }) => this.#byTopic.get(topic)?.order ?? null,
+    );
+    for (const row of rows) this.#add(row, row.partition, row.offset, row);
   }
 
   get size(): number {
     return this.#byHash.size;
   }
 
-  /** Looks up a key, counting uncommitted entries. Its window may have ended. */
+  /** Looks up a key, counting uncommitted entries. It may have expired. */
   get(keyHash: string): StoredKey | undefined {
     return this.#byHash.get(keyHash);
   }
 
-  /**
-   * Whether a request may add its keys, one for each partition. Its first batch asks for all of them.
-   * The others ask for 0, and may exceed the limit, so that a request that has begun can finish.
-   */
-  hasRoom(keysNeeded: number, max: number): boolean {
-    if (keysNeeded === 0) return this.size < max + PARTITIONS_MAX;
-    return this.size + Math.min(keysNeeded, max) <= max;
+  countIn(topic: string): number {
+    return this.#byTopic.get(topic)?.count ?? 0;
   }
 
-  /** Applies an entry with records. Its key replaces an equal one, whose window has ended. */
+  /** The topics that have keys, unsorted. */
+  topics(): TopicKeys[] {
+    return this.#byTopic.values();
+  }
+
+  /** Applies an entry with records. Its key replaces an equal one, which has expired. */
   accept(head: EntryHead): void {
-    const { idempotency, index, term, timestamp } = head;
     const span = spanOf(head);
-    if (idempotency === undefined || span === null) return;
-    const key = storedKey(idempotency, span.id, span.offset, index, term, timestamp);
-    this.#byHash.set(key.keyHash, key);
+    if (head.idempotency === undefined || span === null) return;
+    this.expire(head.idempotency.keyHash);
+    this.#add(head.idempotency, span.id, span.offset, head);
+  }
+
+  #add(
+    { keyHash, digest, partitions }: Idempotency,
+    partition: PartitionId,
+    offset: Offset,
+    { index, term, timestamp }: Pick<KeyRow, "index" | "term" | "timestamp">,
+  ): void {
+    const topic = this.#findTopic(partition);
+    const { count = 0, order = new UseOrder<StoredKey>((key) => key.index) } =
+      this.#byTopic.get(topic) ?? {};
+    this.#byTopic.set(topic, { name: topic, count: count + 1, order });
+    // PERF: a literal takes less memory than a spread.
+    const key = { keyHash, digest, partitions, partition, offset, index, term, timestamp, topic };
+    this.#byHash.set(keyHash, key);
   }
 
   expire(keyHash: string): void {
+    const key = this.#byHash.get(keyHash);
+    if (key === undefined) return;
+    const { name, count, order } = this.#byTopic.get(key.topic) as TopicKeys;
     this.#byHash.delete(keyHash);
+    this.#byTopic.set(name, count > 1 ? { name, count: count - 1, order } : undefined);
   }
 
   /** Log time is set back to `timestamp`. Keys with later timestamps get this one. */
@@ -88,21 +122,9 @@ export class KeyTable {
   }
 
   /** The keys after the entry at `index`, the oldest first. */
-  checkpointed(index: LogIndex): Steps<StoredKey[]> {
-    return sorted(this.#byHash.values(index), (a, b) => a.index - b.index);
+  checkpointed(index: LogIndex): Steps<KeyRow[]> {
+    return sorted<KeyRow>(this.#byHash.values(index), (a, b) => a.index - b.index);
   }
-}
-
-/** PERF: a literal takes less memory than a spread. */
-function storedKey(
-  { keyHash, digest, partitions }: Idempotency,
-  partition: PartitionId,
-  offset: Offset,
-  index: LogIndex,
-  term: Term,
-  timestamp: WallMs,
-): StoredKey {
-  return { keyHash, digest, partitions, partition, offset, index, term, timestamp };
 }
 
 /** In a checkpoint: what the header has, u32 partition, then offset, index, term and timestamp as u64. */
@@ -111,7 +133,7 @@ const PARTITION_AT = 20;
 const NUMBERS_AT = 24;
 
 /** Undefined if there are no keys, so that a checkpoint below their feature level has no such section. */
-export function* encodeKeys(keys: readonly StoredKey[] = []): Steps<Uint8Array | undefined> {
+export function* encodeKeys(keys: readonly KeyRow[] = []): Steps<Uint8Array | undefined> {
   const bytes = new Uint8Array(keys.length * ROW_BYTES);
   let at = 0;
   yield* inSlices(keys, ROW_BYTES, (slice) => {
@@ -127,16 +149,17 @@ export function* encodeKeys(keys: readonly StoredKey[] = []): Steps<Uint8Array |
 }
 
 /** Null if the bytes are invalid. */
-export function decodeKeys(bytes: Uint8Array): StoredKey[] | null {
+export function decodeKeys(bytes: Uint8Array): KeyRow[] | null {
   if (bytes.length % ROW_BYTES !== 0) return null;
   const view = viewOf(bytes);
-  const keys: StoredKey[] = [];
+  const keys: KeyRow[] = [];
   for (let at = 0; at < bytes.length; at += ROW_BYTES) {
     const numbers = [0, 8, 16, 24].map((by) => getU64(view, at + NUMBERS_AT + by));
     if (!numbers.every(isCount)) return null;
     const idempotency = readIdempotency(bytes, at, at + KEY_HASH_BYTES);
     const partition = readU32(bytes, at + PARTITION_AT) as PartitionId;
-    keys.push(storedKey(idempotency, partition, ...(numbers as [Offset, LogIndex, Term, WallMs])));
+    const [offset, index, term, timestamp] = numbers as [Offset, LogIndex, Term, WallMs];
+    keys.push({ ...idempotency, partition, offset, index, term, timestamp });
   }
   return keys;
 }

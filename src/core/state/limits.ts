@@ -3,9 +3,10 @@
 
 import type { WallMs } from "../base/ids.ts";
 import { MEMBERS_MAX } from "../entries/cluster-members.ts";
-import { ALL_PARTITIONS_MAX } from "../entries/topics.ts";
+import { ALL_PARTITIONS_MAX, PARTITIONS_MAX } from "../entries/topics.ts";
 import { type AgeingTable, IdleRows } from "./idle-rows.ts";
 import { OBJECTS_MAX } from "./offload.ts";
+import { ROW_BYTES } from "./row-bytes.ts";
 import type { State } from "./state.ts";
 import { ABORTED_RANGES_MAX, OPEN_TRANSACTIONS_MAX } from "./transactions/transactions.ts";
 
@@ -25,10 +26,14 @@ type User = readonly [name: string, share: number];
 
 interface Limit {
   size(state: State): number;
-  max(state: State): number;
+  /** `tableBytes` is the memory for all tables on the smallest voter. */
+  max(state: State, tableBytes: number): number;
   users(state: State): readonly User[];
   readonly remedy: string;
 }
+
+/** By default, idempotency keys may take this share of the memory for all tables. */
+const KEYS_SHARE = 1 / 4;
 
 const raise = (setting: string): string => `or raise it: cairn settings set ${setting}=NUMBER`;
 const each = (name: string): User => [name, 1];
@@ -79,11 +84,17 @@ const LIMITS = {
   },
   "idempotency-keys": {
     size: ({ keys }) => keys.size,
-    max: ({ settings }) => settings.latest["idempotency-keys-max"],
-    users: ({ keys, topics }) =>
-      keys.order
-        .values()
-        .map(({ partition }) => each(topics.placeOf(partition)?.topic ?? "(deleted topics)")),
+    max: ({ settings }, tableBytes) => {
+      const fitting = Math.floor((KEYS_SHARE * tableBytes) / ROW_BYTES.idempotencyKey);
+      // Even the smallest table holds a request that has a key for each partition.
+      const standard = Math.min(
+        settings.latest["idempotency-keys-max"],
+        Math.max(PARTITIONS_MAX, fitting),
+      );
+      return settings.changesAt()["idempotency-keys-max"] ?? standard;
+    },
+    users: ({ keys }) =>
+      keys.topics().map(({ name, count }) => [name || "(deleted topics)", count]),
     remedy: `shorten the --idempotency-window of these topics, ${raise("idempotency-keys-max")}`,
   },
   cursors: {
@@ -132,8 +143,13 @@ export function limitOf(name: LimitName): Limit {
 }
 
 /** `now` is log time. PERF: counts the idle rows of the table. */
-export function usageOf(state: State, name: LimitName, now: WallMs): LimitUsage {
-  const [size, max] = [LIMITS[name].size(state), LIMITS[name].max(state)];
+export function usageOf(
+  state: State,
+  name: LimitName,
+  now: WallMs,
+  tableBytes: number,
+): LimitUsage {
+  const [size, max] = [limitOf(name).size(state), limitOf(name).max(state, tableBytes)];
   let spare = name === "cursors" ? state.cursors.expiredCount(now) : 0;
   const table = AGEING_TABLES.find((one) => one === name);
   if (table !== undefined)

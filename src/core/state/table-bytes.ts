@@ -40,7 +40,7 @@ export function weighTables(state: State): number {
 /**
  * Returns the memory that an entry would add to a table, or null if it adds no row. Also null for
  * entries that must never wait for memory: the end of a transaction, and a rule, which may be a denial.
- * Idempotency keys have a small limit of their own.
+ * Idempotency keys have a limit of their own (node/retention/key-space.ts).
  */
 export function findGrowth(
   state: State,

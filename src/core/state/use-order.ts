@@ -45,6 +45,12 @@ export class UseOrder<Value> {
     while (link !== null && link !== this.#head && visit(link.latest as Value)) link = link.newer;
   }
 
+  /** As `walk`, from the value that was used last. */
+  walkBack(visit: (value: Value) => boolean): void {
+    let link = this.#head.older;
+    while (link !== null && link !== this.#head && visit(link.latest as Value)) link = link.older;
+  }
+
   values(): Value[] {
     const values: Value[] = [];
     this.walk((value) => values.push(value) > 0);

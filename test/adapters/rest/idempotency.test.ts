@@ -195,16 +195,14 @@ test("each topic has its own keys, also a new one of the same name", async () =>
 });
 
 describe("the window", () => {
-  test("is two minutes by default, and an idle cluster then forgets all keys", async () => {
-    const { nodes, putBatch, usage, stored } = await start(1, 3);
+  test("outlasts two minutes by default, also while the only node is down", async () => {
+    const { nodes, putBatch, restart, stored } = await start(1, 3);
     const { text } = await putBatch("k");
-    nodes.wait(119_000);
-    expect((await putBatch("k")).text).toBe(text);
-    nodes.wait(1100);
-    expect((await putBatch("k")).text).not.toBe(text);
-    expect(await stored()).toBe("aabbccddeeffgghh");
-    nodes.wait(135_000);
-    expect(usage()?.size).toBe(0);
+    nodes.crash(nodes.leader);
+    nodes.wait(180_000);
+    restart(nodes.members);
+    nodes.wait(180_000);
+    expect([(await putBatch("k")).text, await stored()]).toEqual([text, "abcdefgh"]);
   });
 
   test("is the topic's, and a change applies to earlier keys", async () => {
@@ -212,7 +210,7 @@ describe("the window", () => {
     await put("k");
     nodes.wait(300_000);
     expect((await put("k", "other")).status).toBe(422);
-    await configure({ idempotencyWindowMs: null });
+    await configure({ idempotencyWindowMs: 120_000 });
     expect((await put("k", "other")).json.offset).toBe(1);
     for (const idempotencyWindowMs of [0.5, -1, 31 * 86_400_000])
       expect(await configure({ idempotencyWindowMs })).toMatchObject({
@@ -228,8 +226,8 @@ describe("a full table", () => {
     const { text } = await put("a");
     await put("b");
     const refused = await put("c", "v", nodes.followers[0]);
-    expect([refused.status, refused.headers.get("retry-after")]).toEqual([429, "1"]);
-    expect(refused.json.error.message).toContain("idempotency-keys-max");
+    expect([refused.status, refused.headers.get("retry-after")]).toEqual([429, "5"]);
+    expect(refused.json.error.message).toMatch(/topic t has 2 of .* idempotency-keys-max/);
     expect(usage()).toEqual({ name: "idempotency-keys", size: 2, inUse: 2, max: 2 });
     const near = nodes.notices.filter(({ what }) => what === "limit-near");
     expect(near).toMatchObject([{ facts: { limit: "idempotency-keys", largest: "t (100%)" } }]);
@@ -238,6 +236,53 @@ describe("a full table", () => {
     expect((await cluster.post("/topics/t/values", "no key")).status).toBe(200);
     nodes.wait(5000);
     expect((await put("c")).status).toBe(200);
+  });
+
+  test("evicts the oldest keys of the largest topic, once they are two minutes old", async () => {
+    const { cluster, nodes, put, change } = await start();
+    const quiet = (value: string) => cluster.post("/topics/default/values", value, keyed("quiet"));
+    await change(limit(4));
+    await quiet("v");
+    for (const key of "abc") await put(key);
+    nodes.wait(100_000);
+    expect((await put("d")).headers.get("retry-after")).toBe("20");
+    nodes.wait(20_000);
+    expect((await put("d")).status).toBe(200);
+    for (const key of "bcd") expect((await put(key, "other")).status).toBe(422);
+    expect((await quiet("other")).status).toBe(422);
+    expect((await put("a", "other")).status).toBe(200);
+  });
+
+  test("keeps for two more minutes the keys that callers could not repeat during an outage", async () => {
+    const { nodes, put, change, restart } = await start();
+    await change(limit(2));
+    await put("old");
+    nodes.wait(130_000);
+    const { text } = await put("recent");
+    nodes.crash(nodes.leader);
+    nodes.wait(180_000);
+    restart(nodes.members);
+    expect([(await put("a")).status, (await put("b")).status]).toEqual([200, 429]);
+    expect((await put("recent")).text).toBe(text);
+    nodes.wait(120_000);
+    expect((await put("b")).status).toBe(200);
+  });
+
+  test("leaves a tenth to other topics, however long one topic's window is", async () => {
+    const { cluster, put, change } = await start(1, 1, { idempotencyWindowMs: 3 * 86_400_000 });
+    await change(limit(30));
+    for (let nth = 0; nth < 27; nth++) expect((await put(`k${nth}`)).status).toBe(200);
+    const refused = await put("more");
+    expect(Number(refused.headers.get("retry-after"))).toBeCloseTo(3 * 86_400, -1);
+    for (const key of "abc")
+      expect((await cluster.post("/topics/default/values", "v", keyed(key))).status).toBe(200);
+  });
+
+  test("has a quarter of the memory for tables, unless its size is set", async () => {
+    const { change, usage } = await start(1, 1, {}, { tableBytesMax: 8_000_000 });
+    expect(usage()?.max).toBe(5000);
+    await change(limit(300_000));
+    expect(usage()?.max).toBe(300_000);
   });
 
   test("refuses a batch before its first partition, unless all of it fits", async () => {

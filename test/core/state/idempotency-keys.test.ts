@@ -6,6 +6,7 @@ import { controlDraft } from "../../../src/core/entries/control.ts";
 import { clockDraft, type Draft, headOf } from "../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import { decodeFrame, FRAME_LIMITS, sealFrame } from "../../../src/core/log/format/frame.ts";
+import { IdleRows } from "../../../src/core/state/idle-rows.ts";
 import { splitSections } from "../../../src/core/state/sections.ts";
 import { State } from "../../../src/core/state/state.ts";
 
@@ -32,6 +33,9 @@ function commit(state: State): void {
   state.release(state.end.index);
 }
 
+const listKeys = (state?: State | null) =>
+  state?.keys.topics().flatMap(({ order }) => order.values()) ?? [];
+
 test("a key has the documented bytes in its frame, and is no producer", () => {
   const state = State.empty(10);
   const draft = keyed(1, 0x0102_0304_0506);
@@ -55,11 +59,11 @@ test("an append without a key takes no row, and a key makes no frame longer", ()
 test("a truncation undoes new, replaced and expired keys", () => {
   const state = State.empty(10);
   for (const nth of [1, 2, 3]) append(state, keyed(nth));
-  const before = state.keys.order.values();
+  const before = listKeys(state);
   for (const draft of [keyed(1, 7), expiry(hash(2)), keyed(4)]) append(state, draft);
-  expect(state.keys.order.values().map(({ keyHash }) => keyHash)).toEqual([3, 1, 4].map(hash));
+  expect(listKeys(state).map(({ keyHash }) => keyHash)).toEqual([3, 1, 4].map(hash));
   state.truncate(4 as LogIndex);
-  expect(state.keys.order.values()).toEqual(before);
+  expect(listKeys(state)).toEqual(before);
 });
 
 test("a checkpoint has the keys in their order, and no section without any", () => {
@@ -68,9 +72,23 @@ test("a checkpoint has the keys in their order, and no section without any", () 
   append(state, clockDraft(1000 as WallMs));
   commit(state);
   const restored = State.restore(10, state.committed, state.encodeCommitted());
-  expect(restored?.keys.order.values()).toEqual(state.keys.order.values());
+  expect(listKeys(restored)).toEqual(listKeys(state));
   expect(restored?.keys.get(hash(2))).toMatchObject({ offset: 2, timestamp: 1000 });
   append(state, expiry(hash(1), hash(2)));
   commit(state);
   expect(splitSections(state.encodeCommitted()).sections.keys).toBeUndefined();
+});
+
+test("a key of a topic without a window is spare after two minutes, and expires after a day", () => {
+  const state = State.empty(10);
+  append(state, keyed(1));
+  const countAt = (ms: number, list: "spare" | "expired") => {
+    let count = 0;
+    new IdleRows(state, (NOW + ms) as WallMs).keys[list](() => ++count > 0);
+    return count;
+  };
+  expect([countAt(119_999, "spare"), countAt(120_000, "spare")]).toEqual([0, 1]);
+  for (let hour = 1; hour < 24; hour++)
+    append(state, draftOf([{ value: Uint8Array.of(1) }], (NOW + hour * 3_600_000) as WallMs));
+  expect([countAt(86_399_999, "expired"), countAt(86_400_000, "expired")]).toEqual([0, 1]);
 });

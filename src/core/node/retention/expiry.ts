@@ -9,7 +9,9 @@ import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Control } from "../../entries/entry.ts";
-import { KEYS_FULL, type StoredKey } from "../../state/idempotency-keys.ts";
+import { IDEMPOTENCY_WINDOW_MS } from "../../entries/idempotency.ts";
+import type { StoredKey } from "../../state/idempotency-keys.ts";
+import { type KeyAges, LOG_AGES } from "../../state/idle-keys.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
 import type { State } from "../../state/state.ts";
@@ -38,7 +40,9 @@ export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "logTimeSince">;
   readonly options: { readonly logSizes?: LogSizes | undefined };
   readonly gate: Gate;
-  readonly clocks: Pick<Clocks, "stamp">;
+  readonly clocks: Pick<Clocks, "stamp" | "leadershipChangedAt">;
+  /** The memory for all tables on the smallest voter. */
+  tableBytesMax(): number;
   readonly retention: Pick<Retention, "needsTime">;
   readonly notice: ReportNotice;
   /** A newcomer has found a table full. */
@@ -55,6 +59,8 @@ export class Expiry implements Duty {
   #futile: { readonly table: FullTable; readonly time: WallMs } | null = null;
   /** The log time that stands still, and when this node first saw each idempotency key at that time. */
   #standstill: { readonly at: WallMs; readonly seen: WeakMap<StoredKey, Instant> } | null = null;
+  /** When this node began to lead, and the log time of the newest idempotency key then. */
+  #takeover: { readonly at: Instant; readonly newestKeyTime: number } | null = null;
 
   constructor(parts: ExpiryParts) {
     this.#parts = parts;
@@ -69,7 +75,11 @@ export class Expiry implements Duty {
       this.#next = NEVER;
       return;
     }
-    if (this.#next === NEVER) this.#polledAt = now;
+    if (this.#next === NEVER) {
+      this.#polledAt = now;
+      // Notes the newest key before this leader adds any.
+      this.#findHeldKeys(now);
+    }
     const isDue = this.#next <= now;
     if (isDue) this.#polledAt = now;
     const next = isDue && this.#poll(now) ? after(now, PAUSE) : this.#nextPoll();
@@ -87,17 +97,36 @@ export class Expiry implements Duty {
   makeRoom(now: Instant, fault: Fault): boolean {
     const table = tableOf(fault);
     if (table === null) return false;
-    const { state } = this.#parts.replica;
+    const { size, max } = this.#measure(table);
+    const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
+    return this.#evict(now, table, wanted, table === "groups" ? size - max + 1 : wanted);
+  }
+
+  /** Evicts about `count` idempotency keys. True if any have gone. */
+  evictKeys(now: Instant, count: number): boolean {
+    const wanted = count + Math.floor(this.#measure("idempotency-keys").max * ROOM_SHARE);
+    return this.#evict(now, "idempotency-keys", wanted, wanted);
+  }
+
+  /** Returns the time until `count` idempotency keys may be evicted. */
+  findKeyWaitMs(now: Instant, count: number): number {
+    return this.#idleRows(now, this.#parts.clocks.stamp(now)).keys.findWaitMs(count);
+  }
+
+  #evict(now: Instant, table: AgeingTable, wanted: number, needed: number): boolean {
     this.#parts.crowded(now);
     const time = this.#parts.clocks.stamp(now);
     if (this.#isFutile(table, time)) return false;
-    const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
-    const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
-    const needed = table === "groups" ? size - max + 1 : wanted;
     const rows = this.#spareRows(this.#idleRows(now, time), table, wanted, needed);
     const isLong = table === "producers" || table === "idempotency-keys";
     this.#futile = rows.length === 0 && isLong ? { table, time } : null;
     return this.#remove(now, time, rows);
+  }
+
+  #measure(table: AgeingTable): { readonly size: number; readonly max: number } {
+    const { replica, tableBytesMax } = this.#parts;
+    const { size, max } = limitOf(table);
+    return { size: size(replica.state), max: max(replica.state, tableBytesMax()) };
   }
 
   /** Removes idle rows to free this much memory. True if any have gone. */
@@ -105,7 +134,7 @@ export class Expiry implements Duty {
     this.#parts.crowded(now);
     const time = this.#parts.clocks.stamp(now);
     if (this.#isFutile("table-bytes", time)) return false;
-    const idle = new IdleRows(this.#parts.replica.state, time);
+    const idle = this.#idleRows(now, time);
     let freed = 0;
     const rows = this.#first((take) =>
       idle.replaceable(isForProducer, (row, rowBytes) => {
@@ -118,18 +147,41 @@ export class Expiry implements Duty {
     return this.#remove(now, time, rows);
   }
 
+  #idleRows(now: Instant, time: WallMs): IdleRows {
+    const ages = { stoodMs: this.#watchStandstill(now, time), held: this.#findHeldKeys(now) };
+    return new IdleRows(this.#parts.replica.state, time, ages);
+  }
+
   /**
    * After the clocks have gone back, log time stands still for up to a day. Idempotency keys would
    * fill their table within minutes, so they age by the monotonic clock meanwhile.
    */
-  #idleRows(now: Instant, time: WallMs): IdleRows {
-    const { state } = this.#parts.replica;
-    const at = state.end.timestamp;
+  #watchStandstill(now: Instant, time: WallMs): KeyAges["stoodMs"] {
+    const { end, keys } = this.#parts.replica.state;
+    const at = end.timestamp;
     if (this.#standstill?.at !== at)
       this.#standstill = at - time >= BEHIND_MS_MIN ? { at, seen: new WeakMap() } : null;
-    if (this.#standstill === null) return new IdleRows(state, time);
+    if (this.#standstill === null) return LOG_AGES.stoodMs;
     const { seen } = this.#standstill;
-    return new IdleRows(state, time, (key) => (now - seen.getOrInsert(key, now)) / 1000);
+    for (const { order } of keys.topics())
+      order.walkBack((key) => seen.getOrInsert(key, now) === now);
+    return (key) => (now - seen.getOrInsert(key, now)) / 1000;
+  }
+
+  /**
+   * For one window, a new leader holds the keys that were within theirs when the last key was added.
+   * It may evict older ones, or every election would stop appends to a full table for two minutes.
+   */
+  #findHeldKeys(now: Instant): KeyAges["held"] {
+    const { clocks, replica } = this.#parts;
+    const at = clocks.leadershipChangedAt;
+    const forMs = IDEMPOTENCY_WINDOW_MS - (now - at) / 1000;
+    if (forMs <= 0) return null;
+    if (this.#takeover?.at !== at) {
+      const times = replica.state.keys.topics().map(({ order }) => order.newest?.timestamp ?? 0);
+      this.#takeover = { at, newestKeyTime: times.reduce<number>((a, b) => Math.max(a, b), 0) };
+    }
+    return { after: this.#takeover.newestKeyTime - IDEMPOTENCY_WINDOW_MS, forMs };
   }
 
   #isFutile(table: FullTable, time: WallMs): boolean {
@@ -159,8 +211,8 @@ export class Expiry implements Duty {
     if (expired.length > 0) return expired;
     // A limit was lowered, or transactions have committed offsets of new groups.
     for (const table of AGEING_TABLES) {
-      const over = limitOf(table).size(state) - limitOf(table).max(state);
-      const excess = this.#spareRows(idle, table, over, over);
+      const { size, max } = this.#measure(table);
+      const excess = this.#spareRows(idle, table, size - max, size - max);
       if (excess.length > 0) return excess;
     }
     if (this.#sweptIndex === state.topics.topicsChangedIndex) return [];
@@ -224,7 +276,6 @@ export class Expiry implements Duty {
 
 function tableOf(fault: Fault): AgeingTable | null {
   if (fault === PRODUCERS_FULL) return "producers";
-  if (fault === KEYS_FULL) return "idempotency-keys";
   if (fault === IDS_FULL) return "transactional-ids";
   const limit = fault.code === "overloaded" ? fault.limit : undefined;
   return limit === "groups" || limit === "group-offsets" ? limit : null;

@@ -43,7 +43,9 @@ export class LimitWatch implements Duty {
   measure(now: Instant): LimitUsage[] {
     const { replica, clocks } = this.#context;
     return [
-      ...LIMIT_NAMES.map((name) => usageOf(replica.state, name, clocks.time(now))),
+      ...LIMIT_NAMES.map((name) =>
+        usageOf(replica.state, name, clocks.time(now), this.#tableBytesMax()),
+      ),
       ...(this.#tableBytesMax() === Infinity ? [] : [this.#measureTables(now)]),
       this.#measureSnapshot(),
     ];
@@ -81,8 +83,9 @@ export class LimitWatch implements Duty {
     if (raft?.role !== "leader") return;
     for (const name of LIMIT_NAMES) {
       const limit = limitOf(name);
-      if (!this.#isDue(now, name, limit.size(state) / limit.max(state))) continue;
-      const usage = usageOf(state, name, clocks.time(now));
+      if (!this.#isDue(now, name, limit.size(state) / limit.max(state, this.#tableBytesMax())))
+        continue;
+      const usage = usageOf(state, name, clocks.time(now), this.#tableBytesMax());
       this.#report(now, usage, () => largestUsers(state, name), limit.remedy);
     }
     if (this.#isDue(now, TABLES, weighTables(state) / this.#tableBytesMax())) {
@@ -108,7 +111,7 @@ export class LimitWatch implements Duty {
     const logged = this.#near.get(name)?.effect ?? -1;
     const effect = inUse >= (logged === 1 ? FAR : NEAR_SHARE) * max ? 1 : 0;
     this.#near.set(name, { effect, countAt: after(now, COUNT_EVERY) });
-    // Idempotency keys are never evicted early, so a table full of expired ones needs no warning.
+    // Idempotency keys stay while there is free space, so a table full of spare ones needs no warning.
     if (effect <= logged || (effect === 0 && name === "idempotency-keys")) return;
     const facts = { limit: name, size, inUse, max, effect: EFFECTS[effect] ?? "" };
     this.#context.output.notice("warn", "limit-near", { ...facts, largest: users(), remedy });

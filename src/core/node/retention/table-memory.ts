@@ -1,7 +1,7 @@
-// Keeps the tables of the state within the memory of the smallest voter. The leader first gives up
-// idle producers and transactional ids, and then refuses new rows. Nothing else is removed for lack
-// of memory, and applying an entry never depends on it. So members with different memory have the same
-// state, and tables that are already too large stay as they are.
+// Keeps the tables of the state within the memory of the smallest voter. The leader first evicts
+// spare idempotency keys, idle producers and transactional ids, and then refuses new rows. Nothing else
+// is removed for lack of memory, and applying an entry never depends on it. So members with different
+// memory have the same state, and tables that are already too large stay as they are.
 
 import type { Fault } from "../../base/faults.ts";
 import { limitReached, PRODUCERS_FULL } from "../../base/faults.ts";

@@ -19,6 +19,7 @@ import type { NodeOptions } from "../../protocol.ts";
 import type { Then } from "../../replica/pending.ts";
 import type { ReadPlace, Replica } from "../../replica.ts";
 import type { Expiry } from "../../retention/expiry.ts";
+import type { KeySpace } from "../../retention/key-space.ts";
 import type { TableMemory } from "../../retention/table-memory.ts";
 import type { DeclaredTopics } from "../../settings/declared-topics.ts";
 import type { RemovalWait } from "../../settings/removal-wait.ts";
@@ -42,6 +43,7 @@ export interface AppendParts {
   readonly handover: PendingHandover;
   readonly expiry: Pick<Expiry, "makeRoom">;
   readonly memory: Pick<TableMemory, "reserve">;
+  readonly keySpace: Pick<KeySpace, "reserve">;
   readonly offloading: Pick<Offloading, "refusalFor">;
   readonly declared: Pick<DeclaredTopics, "makeWay">;
   readonly removals: Pick<RemovalWait, "maybeMark">;
@@ -110,7 +112,7 @@ export class Admission {
 
   /** Whether the state admits the draft as a new entry. A full table first gives up idle rows. */
   isNew(now: Instant, request: AppendRequest, draft: Draft, { ordinal }: FoundPartition): boolean {
-    const { replica, expiry, memory } = this.#parts;
+    const { replica, expiry, memory, keySpace } = this.#parts;
     const { requestId } = request;
     let admission = replica.state.admit(draft, request);
     for (let left = ROOM_TRIES; left > 0 && admission.kind === "refused"; left--) {
@@ -120,7 +122,11 @@ export class Admission {
     if (admission.kind === "new") {
       const { state } = replica;
       const { index } = state.end;
-      const fault = memory.reserve(now, findGrowth(state, draft, request.transaction?.id));
+      const { topic = DEFAULT_PLACE, keysNeeded = 1 } = request;
+      const fault =
+        draft.idempotency === undefined
+          ? memory.reserve(now, findGrowth(state, draft, request.transaction?.id))
+          : keySpace.reserve(now, topic.name, keysNeeded);
       if (fault !== null) admission = { kind: "refused", fault, dependsOn: NO_INDEX };
       // Admits again if idle rows were evicted, because the draft's own producer or id may have been
       // among them.

@@ -113,7 +113,7 @@ export class RecordAdmission {
   }
 
   /**
-   * Answers an append whose idempotency key is already in the log and within its window. Returns false
+   * Answers an append whose idempotency key is in the log and has not expired. Returns false
    * for any other.
    */
   maybeTakeRepeat(now: Instant, request: AppendRequest): boolean {
@@ -123,7 +123,7 @@ export class RecordAdmission {
     const { state } = replica;
     const first = state.keys.get(draft.idempotency.keyHash);
     const { timestamp } = this.#admission.stamped(now, draft);
-    if (first === undefined || new IdleRows(state, timestamp).isOver(first)) return false;
+    if (first === undefined || new IdleRows(state, timestamp).keys.isOver(first)) return false;
     const partition = state.topics.latest(topic.name)?.partitions.indexOf(first.partition) ?? -1;
     if (partition < 0) return false;
     if (first.digest === draft.idempotency.digest)
