@@ -8,11 +8,11 @@ import {
   isClusterSetting,
   withClusterDefaults,
 } from "../../entries/cluster-settings.ts";
+import { IDEMPOTENCY_WINDOW_MS } from "../../entries/idempotency.ts";
 import { offloadOf } from "../../entries/offload-settings.ts";
 import {
   COMPRESSION_NAME,
   COMPRESSION_TYPES,
-  idempotencyWindowMs,
   isUnfinished,
   type TopicSettings,
   UNLIMITED,
@@ -108,7 +108,7 @@ export function findTopicValues(state: State, name: string): ConfiguredValues {
   const settings = withClusterDefaults(topic.settings, cluster, isOffloaded);
   return listTopicValues(name, {
     ...settings,
-    idempotencyWindowMs: idempotencyWindowMs(settings),
+    idempotencyWindowMs: settings.idempotencyWindowMs ?? IDEMPOTENCY_WINDOW_MS,
     recordBytesMax: settings.recordBytesMax ?? 0,
     [COMPRESSION_NAME]: settings[COMPRESSION_NAME] ?? "producer",
   });
