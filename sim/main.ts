@@ -21,6 +21,7 @@ import {
 import { checkPlan, ENVIRONMENTS, EXIT_DIFFERENT } from "./commands/determinism-main.ts";
 import { type NamedRun, SHRINK_SECONDS, seedRun, unlessItHangs } from "./commands/failure.ts";
 import { diffWithout } from "./commands/inspect-main.ts";
+import { mirrorMain } from "./commands/mirror-main.ts";
 import { importMutants } from "./commands/mutants.ts";
 import { type RunOptions, runOne } from "./commands/one-run.ts";
 import { prepareOutput, preparePage } from "./commands/page.ts";
@@ -47,6 +48,7 @@ interface Options extends RunOptions {
 /** Runs the command and returns its exit code. */
 export async function main(args: readonly string[], print: Print = printLine): Promise<number> {
   if (args[0] === "shrink") return shrinkMain(args.slice(1), print);
+  if (args[0] === "mirror") return mirrorMain(args.slice(1), print);
   const command = makeCommand();
   return runCommand(command, args, print, () => {
     refuseIgnoredFlags(command);
@@ -131,7 +133,8 @@ export function makeCommand(): Command {
 
 const EXAMPLE = `Example:
   ${SIM_COMMAND} --seed 42
-  ${SIM_COMMAND} shrink --seed 42    # make a failing plan small`;
+  ${SIM_COMMAND} shrink --seed 42    # make a failing plan small
+  ${SIM_COMMAND} mirror --seeds 20   # the mirror between two clusters`;
 
 const EXITS =
   "0 pass, 1 safety, 2 liveness, 3 crash, 4 unknown (the run proves nothing),\n" +

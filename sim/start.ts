@@ -8,7 +8,7 @@ import { moduleFile, projectFile } from "../src/adapters/project-files.ts";
  * These arguments prefer the separate modules, which only a clone has. Their stack traces name the
  * source files, and mutants share them.
  */
-const UNBUNDLED = /^(shrink|--verbose|--seeds|--mutant)(=|$)/;
+const UNBUNDLED = /^(shrink|mirror|--verbose|--seeds|--mutant)(=|$)/;
 
 async function findMain(args: readonly string[]): Promise<URL> {
   const separate = moduleFile("sim/main.ts");

@@ -38,6 +38,17 @@ jobs:
           include-hidden-files: true
           retention-days: 90
 
+  mirror-seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: node:26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: npm run sim -- mirror --seeds 2000 --from "${GITHUB_RUN_NUMBER}000000"
+
   manual-seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

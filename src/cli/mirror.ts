@@ -2,6 +2,7 @@
 
 import { stopperOf } from "../client/abort-signals.ts";
 import { DEFAULT_TOPIC, validateTopicName } from "../core/entries/topics.ts";
+import { SYSTEM_CLOCK } from "../mirror/clock.ts";
 import { Mirror } from "../mirror/mirror.ts";
 import type { Mirrored } from "../mirror/session.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
@@ -37,37 +38,34 @@ export async function runMirror(flags: MirrorFlags): Promise<void> {
   const rate = new Rate();
   const totals = new Map<string, Mirrored>();
   let records = 0;
-  const mirror = new Mirror((side) => connectTo(clusters[side]), {
-    ...given,
-    pollMs: POLL_MS,
-    silenceMs: SILENCE_MS,
-    signal: interrupted.signal,
-    notice: ({ topic, message }) => {
-      printNote(`${topic === null ? "all topics" : `topic ${topic}`}: ${message}`);
+  const mirror = new Mirror(
+    { connect: (side) => connectTo(clusters[side]), clock: SYSTEM_CLOCK },
+    {
+      ...given,
+      pollMs: POLL_MS,
+      silenceMs: SILENCE_MS,
+      signal: interrupted.signal,
+      notice: ({ topic, message }) => {
+        printNote(`${topic === null ? "all topics" : `topic ${topic}`}: ${message}`);
+      },
+      advanced: (step) => {
+        const key = `${step.topic}/${step.partition}`;
+        const before = totals.get(key) ?? { from: step.from, records: 0 };
+        totals.set(key, { ...step, from: before.from, records: before.records + step.records });
+        records += step.records;
+        progress.update(records, `${grouped(records)} records, ${grouped(rate.of(records))}/s`);
+      },
     },
-    advanced: (step) => {
-      const key = `${step.topic}/${step.partition}`;
-      const before = totals.get(key) ?? { from: step.from, records: 0 };
-      totals.set(key, { ...step, from: before.from, records: before.records + step.records });
-      records += step.records;
-      progress.update(records, `${grouped(records)} records, ${grouped(rate.of(records))}/s`);
-    },
-  });
+  );
   const errors = await mirror.run().finally(() => progress.stop());
   const failed = [...errors].map(([topic, { side, code }]) => ({ topic, side, code }));
   const partitions = [...totals.values()];
-  if (flags.topics !== undefined) {
-    const count = new Set(partitions.map(({ topic }) => topic)).size;
-    const text = `${count === 1 ? "1 topic" : `${count} topics`}, ${grouped(records)} records`;
-    await print(flags, { records, partitions, failed }, text);
-  } else if (partitions[0] !== undefined && failed.length === 0) {
-    const { from, end } = partitions[0];
-    const text =
-      records === 0
-        ? `nothing new: the target has every record before offset ${end}`
-        : `${grouped(records)} records, the source's offsets ${from} to ${end - 1}`;
-    await print(flags, { from, end, records }, text);
-  }
+  const [only] = given.topics.join() === DEFAULT_TOPIC && failed.length === 0 ? partitions : [];
+  const count = new Set(partitions.map(({ topic }) => topic)).size;
+  const text = `${count === 1 ? "1 topic" : `${count} topics`}, ${grouped(records)} records`;
+  // Scripts for the default topic read its offsets, which `--begin` needs.
+  const offsets = only && { from: only.from, end: only.end };
+  await print(flags, { ...offsets, records, partitions, failed }, text);
   if (interrupted.signal.aborted) process.exitCode = EXIT.interrupted;
   else if (errors.size > 0)
     throw new CommandError(`not mirrored: ${[...errors.keys()].join(", ")}`);
@@ -80,7 +78,11 @@ function beginOf(text: string | undefined): number | null {
   throw new CommandError(`--begin: expected an offset of the source, got "${text}"`, EXIT.usage);
 }
 
-function topicsOf({ topics = DEFAULT_TOPIC, begin }: MirrorFlags): readonly string[] {
+function topicsOf({ topics, begin }: MirrorFlags): readonly string[] {
+  if (topics === undefined) {
+    const how = "name the topics to copy, as in --topics orders,payments, or all with --topics '*'";
+    throw new CommandError(`--topics is missing: ${how}`, EXIT.usage);
+  }
   const names = topics.split(",").map((name) => name.trim());
   const wrong = names.find((name) => validateTopicName(name.replace(/\*$/, "_")) !== null);
   if (wrong !== undefined) {

@@ -2,6 +2,7 @@
 
 import { bytesOf } from "../client/appends/append-queue.ts";
 import type { ReadRecord } from "../client/client.ts";
+import { type Clock, SYSTEM_CLOCK } from "./clock.ts";
 
 /** Small enough for any cluster, and large enough to be worth a sync. */
 const BATCH_BYTES_MAX = 512 * 1024;
@@ -9,42 +10,62 @@ const BATCH_RECORDS_MAX = 10_000;
 /** How long the first record of a batch waits for more. */
 const LINGER_MS = 20;
 
-/** Yields one empty batch when no record has followed a batch for `idleMs`. */
+/** Yields an empty batch whenever no record has come for `idleMs`. */
 export async function* batchesOf(
   records: AsyncIterable<ReadRecord>,
   idleMs: number,
+  clock: Clock = SYSTEM_CLOCK,
 ): AsyncGenerator<ReadRecord[]> {
   const iterator = records[Symbol.asyncIterator]();
-  let timer: NodeJS.Timeout | undefined;
-  const after = (ms: number) => {
-    clearTimeout(timer);
-    return new Promise<"due">((resolve) => {
-      timer = setTimeout(resolve, ms, "due");
-    });
-  };
   let batch: ReadRecord[] = [];
   let bytes = 0;
-  let due: Promise<"due"> | null = null;
-  let next: Promise<IteratorResult<ReadRecord>> | null = null;
+  let isDue = false;
+  let wake: () => void = () => undefined;
+  let cancel: () => void = () => undefined;
+  const dueIn = (ms: number) => {
+    cancel();
+    isDue = false;
+    cancel = clock.alarm(ms, () => {
+      isDue = true;
+      wake();
+    });
+  };
+  // Not `Promise.race`, which would leave a reaction on an idle read for every empty batch.
+  const ask = () => {
+    const asked = { result: iterator.next(), isSettled: false };
+    const settled = () => {
+      asked.isSettled = true;
+      wake();
+    };
+    asked.result.then(settled, settled);
+    return asked;
+  };
+  const event = () =>
+    new Promise<void>((resolve) => {
+      wake = resolve;
+    });
+  let next: ReturnType<typeof ask> | null = null;
   try {
+    dueIn(idleMs);
     for (;;) {
-      next ??= iterator.next();
-      const result = await (due === null ? next : Promise.race([next, due]));
-      if (result !== "due") {
+      next ??= ask();
+      if (!next.isSettled && !isDue) await event();
+      if (next.isSettled) {
+        const result: IteratorResult<ReadRecord> = await next.result;
         if (result.done === true) break;
         next = null;
-        if (batch.push(result.value) === 1) due = after(LINGER_MS);
+        if (batch.push(result.value) === 1) dueIn(LINGER_MS);
         bytes += bytesOf([result.value]);
-        if (bytes < BATCH_BYTES_MAX && batch.length < BATCH_RECORDS_MAX) continue;
+        if (!isDue && bytes < BATCH_BYTES_MAX && batch.length < BATCH_RECORDS_MAX) continue;
       }
       yield batch;
-      due = batch.length === 0 ? null : after(idleMs);
+      dueIn(idleMs);
       batch = [];
       bytes = 0;
     }
     if (batch.length > 0) yield batch;
   } finally {
-    clearTimeout(timer);
+    cancel();
     await iterator.return?.();
   }
 }

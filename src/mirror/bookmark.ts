@@ -1,111 +1,113 @@
 // Where the copy of a partition stands, so that another process can continue it, also while this one
-// still runs.
-//
-// To the target the mirror is a producer, and the target counts a producer's records atomically
-// with appending them. A new process asks for that count, and continues at the source offset
-//
-//   base + skipped + sequence
-//
-// Transactions leave offsets without records. `skipped` rises after the append that passed them, so
-// the mirror notes before the append where it will lead.
-//
-// In a compacted topic, the same number of records can end elsewhere later. There the mirror notes an
-// append's end afterwards, and a new process notes where it begins. The first note for a count binds
-// all. So a process that begins between an append and its note repeats that batch, and loses nothing.
+// still runs. A note says which source offset a count of the producer leads to, and each later record
+// adds one. An instance writes a note before its first append, and before each that passes offsets
+// without records. Nobody else writes notes of its epoch, so they cannot disagree.
 
-import type { Positions } from "./positions.ts";
-import { isOvertaken, overtakenError } from "./side.ts";
+import type { RecordToAppend } from "../client/client.ts";
+import type { OldBookmark } from "./old-cursors.ts";
+import type { Positions, Sample } from "./positions.ts";
+import type { Count, Producer } from "./producer.ts";
 
 export class Bookmark {
-  readonly base: number;
-  /** How many records the target has counted. */
-  sequence: number;
-  /** The next source offset to copy. */
-  next: number;
-  /** Whether the target has more records than it has counted. */
-  readonly isForgotten: boolean;
+  /** The next source offset to copy. Set by `load` or `begin`. */
+  next = 0;
+  readonly producer: Producer;
   readonly #positions: Positions;
-  readonly #isCompacted: boolean;
-  /** Whether records were trimmed since the last append. Another process may have read them before. */
-  #isAfterTrim = false;
+  readonly #old: OldBookmark;
 
-  /** `positions` must have been read while the target's count was `sequence`. */
-  constructor(positions: Positions, base: number, sequence: number, isCompacted: boolean) {
+  constructor(producer: Producer, positions: Positions, old: OldBookmark) {
+    this.producer = producer;
     this.#positions = positions;
-    this.#isCompacted = isCompacted;
-    this.base = base;
-    this.sequence = sequence;
-    const ends = positions.under("/last/").map(([, offset]) => offset + 1);
-    this.next = Math.max(this.#counted, positions.get("/done") ?? 0, ...ends);
-    this.isForgotten = !isCompacted && Math.max(0, ...ends) > this.#counted;
+    this.#old = old;
   }
 
-  /** The source offset that the notes give for `sequence`. */
-  get #counted(): number {
-    const [positions, { sequence }] = [this.#positions, this];
-    const notes = positions.under("/at/").map(([count, offset]) => ({ count: +count, offset }));
-    const [latest] = notes
-      .filter(({ count }) => count <= sequence)
-      .sort((a, b) => b.count - a.count);
-    return Math.max(
-      this.base + (positions.get("/skipped") ?? 0) + sequence,
-      positions.get(`/after/${sequence}`) ?? 0,
-      latest === undefined ? 0 : latest.offset + sequence - latest.count,
-    );
+  /** Reads the position. "lost": the producer has records, and no cursor says which. */
+  async load(): Promise<"new" | "known" | "lost"> {
+    const { producer } = this;
+    await producer.lookUp();
+    const { epoch, sequence } = producer.count;
+    await Promise.all([this.#positions.reload(), this.#old.reload()]);
+    // The notes of an earlier count may have been deleted.
+    await producer.assertUnmoved();
+    const counted = epoch === 0 ? this.#old.findNext(sequence) : this.#findNext(producer.count);
+    const done = this.#positions.get("/done");
+    this.next = Math.max(counted ?? 0, done ?? 0);
+    if (counted === undefined && sequence > 0) return "lost";
+    return (counted ?? done) === undefined ? "new" : "known";
   }
 
-  /** Stores where this process begins. */
-  async begin(): Promise<void> {
-    if ((await this.#positions.setOnce("", this.base)) !== this.base) throw overtakenError();
-    if (this.#isCompacted && this.sequence > 0) await this.#noteOnce(this.#counted);
+  /** Stores where the copy begins, unless it has a position. */
+  async begin(offset: number): Promise<void> {
+    this.next = await this.#positions.setOnce("/done", offset);
   }
 
-  /** Runs `append`, which adds `count` records that end before the source offset `end`. */
-  async advance(count: number, end: number, append: () => Promise<void>): Promise<void> {
+  /** The first record that was copied, and a recent one. */
+  get samples(): Sample[] {
+    const stored = this.#positions.under("/seen/").map(([hash, offset]) => ({ hash, offset }));
+    return [...stored, ...this.#old.samples].sort((a, b) => a.offset - b.offset);
+  }
+
+  /** Whether the target has no records of this partition. */
+  get isEmpty(): boolean {
+    return this.producer.count.sequence === 0 && !this.isForgotten;
+  }
+
+  /** Whether the target has records of the producer, but no longer its count. */
+  get isForgotten(): boolean {
+    const hasCopied = this.#positions.under("/seen/").length > 0 || this.#old.hasCopied;
+    return this.producer.count.sequence === 0 && hasCopied;
+  }
+
+  /** Appends records that end before the source offset `end`. */
+  async advance(records: readonly RecordToAppend[], end: number): Promise<void> {
     const positions = this.#positions;
-    const sequence = this.sequence + count;
-    const skipped = end - this.base - sequence;
-    const hasGap = !this.#isCompacted && skipped > (positions.get("/skipped") ?? 0);
-    if (hasGap) await positions.set(`/after/${sequence}`, end);
-    try {
-      await append();
-    } catch (error) {
-      // Withdraws the note, because the other process may reach this count with the trimmed records.
-      if (this.#isAfterTrim && isOvertaken(error)) await positions.delete(`/after/${sequence}`);
-      throw error;
-    }
-    this.sequence = sequence;
+    await this.producer.append(records, {
+      write: async (count) => {
+        if (this.#findNext(count) !== end) await positions.set(nameNote(count), end);
+      },
+      withdraw: (count) => positions.delete(nameNote(count)),
+    });
     this.next = end;
-    this.#isAfterTrim = false;
-    if (hasGap) await positions.raise("/skipped", skipped);
-    if (this.#isCompacted && end !== this.#counted) await this.#noteOnce(end);
-    for (const [key, offset] of positions.under("/after/"))
-      if (offset <= end) await positions.delete(`/after/${key}`);
+    const { epoch } = this.producer.count;
+    const earlier = this.#notes.filter((note) => note.epoch <= epoch).slice(0, -1);
+    for (const note of earlier) await positions.delete(nameNote(note));
   }
 
   /** Passes offsets that have no records, or none any more. */
-  async skipTo(next: number, why: "empty" | "trimmed"): Promise<void> {
+  async skipTo(next: number): Promise<void> {
     await this.#positions.raise("/done", next);
     this.next = next;
-    this.#isAfterTrim ||= why === "trimmed";
   }
 
-  /** The target forgets idle producers but never a cursor, so this is also a fallback position. */
-  async storeLast(hash: string, offset: number): Promise<void> {
+  /**
+   * Stores a record that this process has appended, and the position. The target forgets idle
+   * producers if it must, but never a cursor.
+   */
+  async save(last: Sample): Promise<void> {
     const positions = this.#positions;
-    await positions.set(`/last/${hash}`, offset);
-    if ((positions.get("/done") ?? 0) <= offset + 1) await positions.delete("/done");
-    await this.#keepOnly("/last/", hash);
+    await positions.raise("/done", this.next);
+    const [first = last] = this.samples;
+    for (const { hash, offset } of [first, last]) await positions.set(`/seen/${hash}`, offset);
+    for (const [hash, offset] of positions.under("/seen/"))
+      if (offset > first.offset && offset < last.offset) await positions.delete(`/seen/${hash}`);
+    await this.#old.delete();
   }
 
-  async #noteOnce(offset: number): Promise<void> {
-    const noted = await this.#positions.setOnce(`/at/${this.sequence}`, offset);
-    if (noted !== offset) throw overtakenError();
-    await this.#keepOnly("/at/", `${this.sequence}`);
+  /** Ascending. */
+  get #notes(): (Count & { readonly offset: number })[] {
+    const notes = this.#positions.under("/at/").map(([key, offset]) => {
+      const [epoch = 0, sequence = 0] = key.split("/").map(Number);
+      return { epoch, sequence, offset };
+    });
+    return notes.sort((a, b) => a.epoch - b.epoch || a.sequence - b.sequence);
   }
 
-  async #keepOnly(start: string, kept: string): Promise<void> {
-    for (const [key] of this.#positions.under(start))
-      if (key !== kept) await this.#positions.delete(start + key);
+  #findNext({ epoch, sequence }: Count): number | undefined {
+    const note = this.#notes.findLast((each) => each.epoch === epoch && each.sequence <= sequence);
+    return note && note.offset + sequence - note.sequence;
   }
+}
+
+function nameNote({ epoch, sequence }: Count): string {
+  return `/at/${epoch}/${sequence}`;
 }

@@ -1,49 +1,103 @@
-// Keeps a mirror from missing the deletion of a key. A tombstone stays for `tombstoneMs`, so an offset
-// without a record can hide one only if the copy was last complete longer ago than that. Nothing tells
-// such an offset from that of a replaced record or of a transaction's marker.
+// Keeps a mirror from missing the deletion of a key. A tombstone stays for `tombstoneMs` after the last
+// older record of its key is gone. So an offset without a record can hide one only if the copy was last
+// complete, or began, longer ago than that. Nothing tells such an offset from that of a replaced record
+// or of a transaction's marker.
 
 import type { TopicDescription } from "../client/client.ts";
-import { TOPIC_SETTINGS } from "../core/entries/topics.ts";
+import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../core/entries/topics.ts";
 import type { Positions } from "./positions.ts";
+import type { Session } from "./session.ts";
 
-/** A shorter `tombstoneMs` counts as this long, so that a restart is no reason to stop. */
-const PATIENCE_MS_MIN = 300_000;
-/** How often in that time a running mirror stores that its copy is complete. */
+/** How often within `tombstoneMs` a running mirror makes sure that its copy is complete. */
 const RENEWALS = 8;
+/** It does so at most this often. */
+const RENEW_MS_MIN = 100;
+/** It stores the time at most this often. */
+const STORE_MS_MIN = 1000;
+
+/** A time at which the copy lacked no tombstone, and how long the topic kept them then. */
+interface Completion {
+  readonly atMs: number;
+  readonly keptMs: number;
+}
 
 export class DeletionWatch {
+  readonly #session: Session;
   readonly #positions: Positions;
-  readonly #key: string;
-  readonly #isCompacted: boolean;
-  readonly #patienceMs: number;
-  readonly #describedMs: number;
+  readonly #from: TopicDescription;
+  readonly #keptMs: number;
+  /** When this process last found the copy complete, and when it stored that. */
+  #completeMs = -Infinity;
+  #storedMs = -Infinity;
 
-  /** `positions` are the topic's. The source gave `from` at `describedMs` or later. */
-  constructor(positions: Positions, from: TopicDescription, describedMs: number) {
-    const { cleanup, tombstoneMs = TOPIC_SETTINGS.tombstoneMs } = from.settings;
+  constructor(session: Session, positions: Positions, from: TopicDescription) {
+    this.#session = session;
     this.#positions = positions;
-    this.#key = `/${from.id}/complete`;
-    this.#isCompacted = cleanup?.includes("compact") === true;
-    this.#patienceMs = Math.max(tombstoneMs, PATIENCE_MS_MIN);
-    this.#describedMs = describedMs;
+    this.#from = from;
+    this.#keptMs = computeKeptMs(from);
   }
 
-  /** When the topic must be opened and copied again, to renew its time. */
-  get renewAtMs(): number {
-    return this.#isCompacted ? this.#describedMs + this.#patienceMs / RENEWALS : Infinity;
+  /** Stores when the copy began, unless it has a time. Call it before the first read. */
+  async begin(atMs: number): Promise<void> {
+    if (this.#stored.length === 0) await this.#store(atMs);
   }
 
-  /** When the copy was last complete, if later tombstones may be gone. Null also if it never was. */
-  get staleSince(): Date | null {
-    const completeMs = this.#positions.get(this.#key) ?? Infinity;
-    return Date.now() - completeMs > this.#patienceMs ? new Date(completeMs) : null;
+  /** Notes that the target has all records that the source had at `atMs`. */
+  async completed(atMs: number): Promise<void> {
+    this.#completeMs = atMs;
+    if (Math.abs(atMs - this.#storedMs) < STORE_MS_MIN) return;
+    await this.#store(atMs);
+    this.#storedMs = atMs;
   }
 
-  /** Stores that the target has all records that `from` describes. */
-  async completed(): Promise<void> {
-    if (!this.#isCompacted) return this.#positions.delete(this.#key);
-    // A first copy counts from its end, because it may take longer than `tombstoneMs`.
-    const isFirst = this.#positions.get(this.#key) === undefined;
-    await this.#positions.set(this.#key, isFirst ? Date.now() : this.#describedMs);
+  /** How often `completed` is due. Compaction can be turned on, so that holds for every named topic. */
+  get everyMs(): number {
+    const keptMs = this.#keptMs === Infinity ? TOPIC_SETTINGS.tombstoneMs : this.#keptMs;
+    return Math.max(keptMs / RENEWALS, RENEW_MS_MIN);
   }
+
+  get isDue(): boolean {
+    if (this.#from.name === DEFAULT_TOPIC) return false;
+    return Math.abs(this.#session.clock.wallNow() - this.#completeMs) >= this.everyMs;
+  }
+
+  /**
+   * When the copy was last complete, if later tombstones may be gone; else null. The source must have
+   * described `topic` after the read that met a gap. At `emptyAtMs` the partition's copy had no keys.
+   */
+  async findStaleTime(topic: TopicDescription, emptyAtMs: number): Promise<Date | null> {
+    if (this.#from.name === DEFAULT_TOPIC) return null;
+    const keptNowMs = computeKeptMs(topic);
+    const own = { atMs: Math.max(this.#completeMs, emptyAtMs), keptMs: this.#keptMs };
+    // No tombstone has begun to expire while the topic was not compacted.
+    const plainMs = this.#session.uncompactedAtMs.get(this.#from.id) ?? -Infinity;
+    const holds = ({ atMs, keptMs }: Completion) =>
+      atMs > -Infinity &&
+      this.#session.clock.wallNow() - (keptMs === Infinity ? Math.max(atMs, plainMs) : atMs) <=
+        Math.min(keptMs, keptNowMs);
+    if ([own, ...this.#stored].some(holds)) return null;
+    // Another instance may have stored a later time.
+    await this.#positions.reload();
+    if (this.#stored.some(holds)) return null;
+    return new Date(Math.max(0, ...[own, ...this.#stored].map(({ atMs }) => atMs)));
+  }
+
+  get #stored(): Completion[] {
+    return this.#positions.under("/").map(([keptMs, atMs]) => ({ atMs, keptMs: Number(keptMs) }));
+  }
+
+  async #store(atMs: number): Promise<void> {
+    if (this.#from.name === DEFAULT_TOPIC) return;
+    await this.#positions.set(`/${this.#keptMs}`, atMs);
+    for (const { keptMs } of this.#stored)
+      if (keptMs !== this.#keptMs) await this.#positions.delete(`/${keptMs}`);
+  }
+}
+
+export function isCompacted({ settings }: TopicDescription): boolean {
+  return settings.cleanup?.includes("compact") === true;
+}
+
+function computeKeptMs(topic: TopicDescription): number {
+  return isCompacted(topic) ? (topic.settings.tombstoneMs ?? TOPIC_SETTINGS.tombstoneMs) : Infinity;
 }

@@ -2,10 +2,11 @@
 // for each topic. Whatever changes or fails, the remedy is the same: the job starts again, and finds
 // its position in the target. If a cluster does not answer, all jobs do.
 
-import { setTimeout as pause } from "node:timers/promises";
 import { onAbort } from "../client/abort-signals.ts";
 import type { CairnClient, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
+import { type Clock, pause } from "./clock.ts";
+import { isCompacted } from "./deletions.ts";
 import { topicPrefix } from "./positions.ts";
 import { type MirrorOptions, openSession, type Session } from "./session.ts";
 import { isOvertaken, MirrorError, mirrored, Side, type SideName } from "./side.ts";
@@ -27,21 +28,27 @@ interface Job {
   /** Failures in a row, and the polls until the next attempt. */
   failures: number;
   pollsLeft: number;
-  /** When a job that follows its topic starts again. */
-  renewAtMs: number;
+}
+
+/** All that a mirror has of the world. */
+export interface MirrorPorts {
+  readonly connect: (side: SideName) => CairnClient;
+  readonly clock: Clock;
 }
 
 export class Mirror {
-  readonly #connect: (side: SideName) => CairnClient;
+  readonly #connect: MirrorPorts["connect"];
+  readonly #clock: Clock;
   readonly #options: MirrorOptions;
   readonly #jobs = new Map<string, Job>();
   /** By topic; null for a whole cluster. */
   readonly #troubles = new Map<string | null, { error: MirrorError; reportedAt: number }>();
-  /** Set once both sides have answered. A restored source must not give the mirror a new name. */
-  #name: string | null = null;
+  /** Set once both sides have answered. */
+  #hasStarted = false;
 
-  constructor(connect: (side: SideName) => CairnClient, options: MirrorOptions) {
+  constructor({ connect, clock }: MirrorPorts, options: MirrorOptions) {
     this.#connect = connect;
+    this.#clock = clock;
     this.#options = options;
   }
 
@@ -56,7 +63,7 @@ export class Mirror {
         if (signal.aborted) break;
         if (!follow || !(error instanceof MirrorError)) throw error;
         const isRefused = error.code === "permission-denied" || error.code === "unauthenticated";
-        if (isRefused && this.#name === null) throw error;
+        if (isRefused && !this.#hasStarted) throw error;
         this.#failed(null, error);
         await this.#pause();
       }
@@ -67,7 +74,7 @@ export class Mirror {
   }
 
   async #runSession(): Promise<void> {
-    const { follow, signal, name } = this.#options;
+    const { follow, signal } = this.#options;
     const source = new Side("source", this.#connect("source"));
     const target = new Side("target", this.#connect("target"));
     const close = () => {
@@ -78,10 +85,9 @@ export class Mirror {
     const forget = onAbort(signal, close);
     const allEnded = () => Promise.all([...this.#jobs.values()].map(({ ended }) => ended));
     try {
-      const options = { ...this.#options, name: this.#name ?? name };
-      const session = await openSession(source, target, options);
-      if (this.#name === null && !(await this.#checkNames(session)) && follow) return;
-      this.#name = session.name;
+      const session = await openSession(source, target, this.#clock, this.#options);
+      if (!this.#hasStarted && !(await this.#checkNames(session)) && follow) return;
+      this.#hasStarted = true;
       do {
         await this.#poll(session);
         await (follow ? this.#pause() : allEnded());
@@ -121,11 +127,13 @@ export class Mirror {
   async #poll(session: Session): Promise<void> {
     // A job may create its topic while the lists are under way.
     const expected = new Map([...this.#jobs].map(([name, job]) => [name, job.targetId]));
+    const askedMs = this.#clock.wallNow();
     const [from, to] = await Promise.all([this.#list(session.source), this.#list(session.target)]);
     this.#recovered(null, "source and target answer again");
     for (const [name, job] of this.#jobs) {
       if (from.has(name)) continue;
       cancel(job);
+      session.uncompactedAtMs.delete(job.topic.id);
       this.#jobs.delete(name);
       this.#troubles.delete(name);
       const message = "source: the topic was deleted; its copy stays until you delete it";
@@ -136,9 +144,11 @@ export class Mirror {
       const [was, now] = [expected.get(name), to.get(name)?.id];
       const isChanged = job === undefined || shapeOf(job.topic) !== shapeOf(topic);
       const isReplaced = was !== undefined && was !== now;
-      if (isChanged || isReplaced || --job.pollsLeft <= 0 || Date.now() >= job.renewAtMs) {
-        this.#start(session, topic, now);
-      } else job.topic = topic;
+      if (job !== undefined && job.topic.id !== topic.id)
+        session.uncompactedAtMs.delete(job.topic.id);
+      if (!isCompacted(topic)) session.uncompactedAtMs.set(topic.id, askedMs);
+      if (isChanged || isReplaced || --job.pollsLeft <= 0) this.#start(session, topic, now);
+      else job.topic = topic;
     }
   }
 
@@ -153,7 +163,6 @@ export class Mirror {
       isCancelled: false,
       failures: before?.failures ?? 0,
       pollsLeft: Number.POSITIVE_INFINITY,
-      renewAtMs: Number.POSITIVE_INFINITY,
     };
     this.#jobs.set(topic.name, job);
   }
@@ -166,7 +175,6 @@ export class Mirror {
       const copy = await session.slots.run(signal, () => TopicCopy.open(session, name));
       job.targetId = copy.targetId;
       await copy.catchUp(signal);
-      job.renewAtMs = copy.renewAtMs;
       job.failures = 0;
       this.#recovered(name, "the target has caught up");
       isFollowing = session.follow;
@@ -184,7 +192,7 @@ export class Mirror {
 
   async #list(side: Side): Promise<ReadonlyMap<string, TopicDescription>> {
     const { topics, silenceMs } = this.#options;
-    const all = await side.callWithin(silenceMs, async (client) => {
+    const all = await side.callWithin(this.#clock, silenceMs, async (client) => {
       if (topics.some((name) => name !== DEFAULT_TOPIC)) return client.listTopics();
       return [await side.topic(DEFAULT_TOPIC)].filter((topic) => topic !== null);
     });
@@ -200,8 +208,8 @@ export class Mirror {
   #failed(topic: string | null, error: MirrorError): void {
     const known = this.#troubles.get(topic);
     const isSame = known?.error.code === error.code && known.error.side === error.side;
-    if (isSame && performance.now() - known.reportedAt < REMIND_MS) return;
-    this.#troubles.set(topic, { error, reportedAt: performance.now() });
+    if (isSame && this.#clock.now() - known.reportedAt < REMIND_MS) return;
+    this.#troubles.set(topic, { error, reportedAt: this.#clock.now() });
     const next = this.#options.follow && !error.isRefusal ? "; retrying" : "";
     this.#options.notice({ topic, code: error.code, message: error.message + next });
   }
@@ -210,9 +218,8 @@ export class Mirror {
     if (this.#troubles.delete(topic)) this.#options.notice({ topic, code: "recovered", message });
   }
 
-  async #pause(): Promise<void> {
-    const { pollMs, signal } = this.#options;
-    await pause(pollMs, undefined, { signal }).catch(() => undefined);
+  #pause(): Promise<void> {
+    return pause(this.#clock, this.#options.pollMs, this.#options.signal);
   }
 }
 

@@ -1,24 +1,28 @@
 // What a mirror remembers. It is all in cursors of the target, so the mirror needs no files.
 //
 //   cursor                  value
-//   TOPIC/into/CLUSTER      the id of the target's topic; CLUSTER is the id of the source
-//   TOPIC/ID/complete       the time up to which a compacted topic was copied, by the mirror's clock
-//   LOG                     the source offset at which the copy began
-//   LOG/skipped             how many source offsets since then have no sequence number
-//   LOG/after/SEQUENCE      the next source offset, once the target has so many records
-//   LOG/at/SEQUENCE         the same for a compacted topic, noted when the target had that many
+//   COPY/from/CLUSTER       the id of the first source topic that was copied; CLUSTER is the source's id
+//   COPY/epoch              the last epoch that an instance has claimed
+//   COPY/ID/complete/MS     when the copy began or was last complete, with a `tombstoneMs` of MS
+//   LOG/at/EPOCH/SEQUENCE   the next source offset, once the producer has this count
 //   LOG/done                a source offset before which nothing is left to copy
-//   LOG/first/HASH          the offset of the first record, which a restored source shares
-//   LOG/last/HASH           the offset of a recent one, which differs in a rolled-back source
-//   LOG/of/CLUSTER          OLD DATA 0.1b: what it wrote for `into`
+//   LOG/seen/HASH           the offset of the first record or of a recent one, to recognise the source
+//   TOPIC                   only for the default topic: the offset at which the copy began
 //
-// TOPIC is mirror/NAME/topic/orders, and LOG is TOPIC/ID/PARTITION with the id of the source's
-// topic. For the default topic both are mirror/NAME.
+// TOPIC is mirror/NAME/topic/orders, or mirror/NAME for the default topic. COPY is TOPIC/to/ID, with the
+// id of the target's topic. LOG is COPY/ID/PARTITION, with the id of the source's. So an instance that
+// has slept through the deletion of either topic writes only cursors that nobody reads.
 
 import { createHash } from "node:crypto";
-import type { Cursor } from "../client/client.ts";
+import type { Cursor, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import type { Side } from "./side.ts";
+
+/** A record of the source that the target has got. */
+export interface Sample {
+  readonly hash: string;
+  readonly offset: number;
+}
 
 /** The name of a cursor has at most 255 bytes. */
 const TOPIC_IN_NAME_MAX = 120;
@@ -30,6 +34,26 @@ export function shortName(topic: string): string {
 
 export function topicPrefix(mirror: string, topic: string): string {
   return `mirror/${mirror}${topic === DEFAULT_TOPIC ? "" : `/topic/${shortName(topic)}`}`;
+}
+
+/** OLD DATA 0.8: `into` has the id of the target's topic as its value. */
+const SOURCE_CURSOR = /^mirror\/(.+?)(?:\/topic\/[^/]+)?\/(?:to\/\d+\/from|into)\/([^/]+)$/;
+
+/** The mirrors other than `own` that copy into this topic of the target, each with its source's id. */
+export function findOtherMirrors(
+  cursors: readonly Cursor[],
+  own: string,
+  to: TopicDescription,
+): { readonly name: string; readonly cluster: string }[] {
+  return cursors.flatMap((cursor) => {
+    const [, name = own, cluster = ""] = SOURCE_CURSOR.exec(cursor.name) ?? [];
+    if (name === own) return [];
+    const prefix = topicPrefix(name, to.name);
+    const isOld = cursor.name === `${prefix}/into/${cluster}` && cursor.offset === to.id;
+    return isOld || cursor.name === `${prefix}/to/${to.id}/from/${cluster}`
+      ? [{ name, cluster }]
+      : [];
+  });
 }
 
 /** The cursors of one topic or partition. Keys are their names without the prefix. */
@@ -67,9 +91,11 @@ export class Positions {
 
   /** Stores `value` unless the cursor exists. Returns the cursor's value. */
   async setOnce(key: string, value: number): Promise<number> {
-    let stored = this.#values.get(key);
-    while (stored === undefined) stored = await this.#replace(key, value);
-    return stored;
+    for (;;) {
+      const stored = this.#values.get(key);
+      if (stored !== undefined) return stored;
+      await this.#replace(key, value);
+    }
   }
 
   /** Stores `value` unless the cursor has a higher one. */
@@ -77,17 +103,29 @@ export class Positions {
     while ((this.#values.get(key) ?? 0) < value) await this.#replace(key, value);
   }
 
-  /** Stores `value` unless another instance has changed the cursor. Returns the cursor's value. */
-  async #replace(key: string, value: number): Promise<number | undefined> {
-    const stored = await this.#target.replace(this.prefix + key, this.#values.get(key), value);
-    if (stored === undefined) this.#values.delete(key);
-    else this.#values.set(key, stored);
-    return stored;
+  /** Returns a value above `least` that no other call gets. */
+  async increment(key: string, least: number): Promise<number> {
+    for (;;) {
+      const value = Math.max(this.#values.get(key) ?? 0, least) + 1;
+      if (await this.#replace(key, value)) return value;
+    }
   }
 
+  /** Stores `value` unless another instance has changed the cursor. True if this call has certainly done so. */
+  async #replace(key: string, value: number): Promise<boolean> {
+    const name = this.prefix + key;
+    const isStored = await this.#target.replace(name, this.#values.get(key), value);
+    const stored = isStored ? value : await this.#target.fetch(name);
+    if (stored === undefined) this.#values.delete(key);
+    else this.#values.set(key, stored);
+    return isStored;
+  }
+
+  /** Deletes the cursor unless another instance has changed it. */
   async delete(key: string): Promise<void> {
-    if (!this.#values.has(key)) return;
-    await this.#target.delete(this.prefix + key);
+    const value = this.#values.get(key);
+    if (value === undefined) return;
+    await this.#target.delete(this.prefix + key, value);
     this.#values.delete(key);
   }
 }

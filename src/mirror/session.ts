@@ -3,6 +3,7 @@
 
 import type { Cursor } from "../client/client.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import type { Clock } from "./clock.ts";
 import { MirrorError, nullIf, type Side } from "./side.ts";
 
 /** Progress of one partition. */
@@ -43,6 +44,9 @@ export interface MirrorOptions {
 
 export interface Session extends MirrorOptions {
   readonly name: string;
+  /** Whether the user has given the name. */
+  readonly isNamed: boolean;
+  readonly clock: Clock;
   readonly source: Side;
   readonly target: Side;
   /** The clusters' random ids, or their configured ones if their logs have none. */
@@ -55,6 +59,8 @@ export interface Session extends MirrorOptions {
   /** OLD DATA 0.1b: cursors that its mirror left in the source when it mirrored the target there. */
   readonly reverseMirrors: readonly Cursor[];
   readonly canSeeOrigins: boolean;
+  /** When the source last listed each topic as not compacted, by its id. */
+  readonly uncompactedAtMs: Map<number, number>;
   readonly slots: Slots;
   /** How many more partitions may keep a stream open. The others are polled. */
   streamsLeft: number;
@@ -68,6 +74,7 @@ const STREAMS_MAX = 256;
 export async function openSession(
   source: Side,
   target: Side,
+  clock: Clock,
   options: MirrorOptions,
 ): Promise<Session> {
   const from = await source.call((client) => client.status());
@@ -90,7 +97,10 @@ export async function openSession(
     targetId,
     known,
     canSeeOrigins,
+    clock,
     name: options.name ?? from.clusterId,
+    isNamed: options.name !== null,
+    uncompactedAtMs: new Map(),
     sourceIds: [sourceId, from.clusterId],
     reverseMirrors: inSource.filter(({ name }) => name.endsWith(`/of/${targetId}`)),
     slots: new Slots(AT_ONCE),

@@ -1,45 +1,50 @@
 // Copies one topic: creates it at the target, passes its settings on, and runs the copies of its
 // partitions. It never deletes a topic, so that a mistake at the source does not destroy the copy.
 
-import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { CairnError, type Cursor, type TopicDescription } from "../client/client.ts";
+import { CairnError, type TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../core/entries/topics.ts";
+import { pause } from "./clock.ts";
 import { DeletionWatch } from "./deletions.ts";
 import { Origins } from "./origins.ts";
-import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
-import { Positions, topicPrefix } from "./positions.ts";
+import { PartitionCopy, type TopicPair } from "./partition-copy.ts";
 import type { Session } from "./session.ts";
 import { MirrorError, mirrored } from "./side.ts";
 import { chooseSaferSettings } from "./target-settings.ts";
+import { TopicCursors } from "./topic-cursors.ts";
 
 const KEEP_ALL = { cleanup: "delete", retentionMs: null, retentionBytes: null } as const;
 
 export class TopicCopy {
   readonly #session: Session;
-  readonly #pair: Omit<TopicPair, "deletions">;
-  /** Set by `#prepare`. */
-  #deletions!: DeletionWatch;
-  readonly #prefix: string;
-  #partitions: readonly PartitionCopy[] = [];
+  readonly #pair: TopicPair;
+  readonly #cursors: TopicCursors;
+  /** The source has described its topic at this time or later. */
+  readonly #describedMs: number;
+  #partitions: readonly PartitionCopy[];
+  /** Once the target has the records of this description, the copy was complete at that time. */
+  #goal: { readonly atMs: number; readonly topic: TopicDescription } | null = null;
   /** The settings of the target's topic. */
   #settings: Partial<TopicSettings>;
 
-  private constructor(session: Session, from: TopicDescription, to: TopicDescription) {
+  private constructor(
+    session: Session,
+    pair: TopicPair,
+    cursors: TopicCursors,
+    describedMs: number,
+  ) {
     this.#session = session;
-    this.#pair = { from, to, origins: new Origins(session, from, to) };
-    this.#prefix = topicPrefix(session.name, from.name);
-    this.#settings = to.settings;
+    this.#pair = pair;
+    this.#cursors = cursors;
+    this.#describedMs = describedMs;
+    this.#settings = pair.to.settings;
+    this.#partitions = this.#makePartitions();
   }
 
   static async open(session: Session, name: string): Promise<TopicCopy> {
-    const { source, target } = session;
-    const describedMs = Date.now();
-    const from = await source.call(async () => {
-      const found = await source.topic(name);
-      if (found === null) throw new CairnError("topic-deleted", "the topic was deleted");
-      return found;
-    });
+    const { source, target, clock } = session;
+    const describedMs = clock.wallNow();
+    const from = await source.describeAgain({ name });
     const to =
       (await target.topic(name)) ??
       (await target.call(async (client) => {
@@ -53,8 +58,17 @@ export class TopicCopy {
         }
         return mirrored(await client.describeTopic(name));
       }));
-    const copy = new TopicCopy(session, from, to);
-    await copy.#prepare(describedMs);
+    const origins = new Origins(session, from, to);
+    await origins.check();
+    const cursors = await TopicCursors.open(session, from, to);
+    const deletions = new DeletionWatch(session, cursors.completions(), from);
+    await deletions.begin(cursors.old.completeMs ?? describedMs);
+    if (cursors.old.lackOrigins) await origins.passOn();
+    await cursors.old.deleteUnused();
+    const lookMs = Math.min(session.pollMs, deletions.everyMs / 2);
+    const pair = { from, to, origins, deletions, lookMs, isContinued: cursors.isContinued };
+    const copy = new TopicCopy(session, pair, cursors, describedMs);
+    if (to.partitions.length < from.partitions.length) await copy.#grow(from.partitions.length);
     return copy;
   }
 
@@ -62,32 +76,9 @@ export class TopicCopy {
     return this.#pair.to.id;
   }
 
-  get renewAtMs(): number {
-    return this.#deletions.renewAtMs;
-  }
-
-  async #prepare(describedMs: number): Promise<void> {
-    const { target, sourceId, sourceIds } = this.#session;
-    const { from, to, origins } = this.#pair;
-    await origins.check();
-    const cursors = await this.#validCursors();
-    const topic = new Positions(target, this.#prefix, cursors);
-    const logs = from.partitions.map((_, partition) => {
-      if (from.name === DEFAULT_TOPIC) return topic;
-      return new Positions(target, `${this.#prefix}/${from.id}/${partition}`, cursors);
-    });
-    const earlier = logs.flatMap((log) => log.under("/of/"));
-    for (const [id] of [...topic.under("/into/"), ...earlier]) {
-      if (!sourceIds.includes(id)) throw restoredError(from.name, `the copy is of cluster ${id}`);
-    }
-    await topic.set(`/into/${sourceId}`, to.id);
-    if (earlier.length > 0) await origins.passOn();
-    for (const log of logs) await log.delete(`/of/${sourceId}`);
-    if (from.name !== DEFAULT_TOPIC) await this.#forgetReplaced(topic);
-    if (to.partitions.length < logs.length) await this.#grow(logs.length);
-    this.#deletions = new DeletionWatch(topic, from, describedMs);
-    const pair = { ...this.#pair, deletions: this.#deletions };
-    this.#partitions = logs.map((log, n) => new PartitionCopy(this.#session, pair, n, log));
+  #makePartitions(): PartitionCopy[] {
+    const marks = this.#cursors.bookmarks();
+    return marks.map((mark, nth) => new PartitionCopy(this.#session, this.#pair, nth, mark));
   }
 
   /**
@@ -112,32 +103,6 @@ export class TopicCopy {
     }
   }
 
-  /** The topic's cursors. If they describe a topic that the target has deleted, they go, too. */
-  async #validCursors(): Promise<readonly Cursor[]> {
-    const { target } = this.#session;
-    const { to } = this.#pair;
-    if (to.name === DEFAULT_TOPIC) return target.cursors(this.#prefix);
-    const cursors = await target.cursors(`${this.#prefix}/`);
-    // OLD DATA 0.1b: it did not store the id, but its cursors are younger than their topic.
-    const into = cursors.find(({ name }) => name.startsWith(`${this.#prefix}/into/`));
-    const proof = into ?? cursors.find(({ timestampMs }) => timestampMs < to.createdMs);
-    if (proof === undefined || into?.offset === to.id) return cursors;
-    this.#notice("target-replaced", "target: the topic was deleted; copying it from its start");
-    // The proof goes last, so that the next process finishes this after a crash.
-    for (const { name } of cursors) if (name !== proof.name) await target.delete(name);
-    await target.delete(proof.name);
-    return [];
-  }
-
-  /** Deletes the positions in earlier source topics of this name: a cluster has few cursors. */
-  async #forgetReplaced(topic: Positions): Promise<void> {
-    const old = topic.under("/").filter(([key]) => Number.parseInt(key, 10) < this.#pair.from.id);
-    if (old.length === 0) return;
-    const what = "source: the topic was replaced; its records follow the old ones in the copy";
-    this.#notice("source-replaced", `${what}; to give up the old records, delete it at the target`);
-    for (const [key] of old) await topic.delete(`/${key}`);
-  }
-
   /** Copies the records that the source has now, and its settings. */
   async catchUp(signal: AbortSignal): Promise<void> {
     const { from } = this.#pair;
@@ -148,33 +113,53 @@ export class TopicCopy {
       // Records can be older than the rules that their topic has today, and Kafka's limit counts
       // compressed bytes.
       const larger = { recordBytesMax: MESSAGE_BYTES_MAX };
+      // A failed append has used up its epoch.
+      this.#partitions = this.#makePartitions();
       await this.#withoutCompaction(larger, () => this.#copyUpTo(from, signal));
     }
     if (from.name === DEFAULT_TOPIC) return;
-    await this.#deletions.completed();
+    await this.#pair.deletions.completed(this.#describedMs);
     // Only now is it certain that the source is the right one.
     const safer = chooseSaferSettings(await this.#readSettings(), from.settings);
     await this.#configure({ ...from.settings, ...safer });
     this.#reportKept(safer);
   }
 
-  /** Copies new records until `stop` is aborted. `latest` describes the source's topic. */
-  async follow(latest: () => TopicDescription, stop: AbortController): Promise<void> {
+  /** Copies new records until `stop` is aborted. `polled` describes the source's topic. */
+  async follow(polled: () => TopicDescription, stop: AbortController): Promise<void> {
     const { signal } = stop;
     const session = this.#session;
+    const latest = () => this.#goal?.topic ?? polled();
     while (session.streamsLeft < this.#partitions.length) {
-      await pause(session.pollMs, undefined, { signal });
+      await this.#look(signal);
       await this.#copyUpTo(latest(), signal);
     }
     session.streamsLeft -= this.#partitions.length;
-    const streams = this.#partitions.map((partition) => partition.copy(true, signal));
+    const keepLooking = async () => {
+      for (;;) await this.#look(signal);
+    };
+    const tasks = [keepLooking(), ...this.#partitions.map((each) => each.follow(latest, signal))];
     try {
-      await Promise.all(streams);
+      await Promise.all(tasks);
     } finally {
       stop.abort();
-      await Promise.allSettled(streams);
+      await Promise.allSettled(tasks);
       session.streamsLeft += this.#partitions.length;
     }
+  }
+
+  /** Pauses, and keeps the time at which the copy was last complete recent. */
+  async #look(signal: AbortSignal): Promise<void> {
+    const { source, clock } = this.#session;
+    const { from, deletions, lookMs } = this.#pair;
+    await pause(clock, lookMs, signal);
+    signal.throwIfAborted();
+    if (this.#goal === null && !deletions.isDue) return;
+    this.#goal ??= { atMs: clock.wallNow(), topic: await source.describeAgain(from) };
+    const { atMs, topic } = this.#goal;
+    if (!this.#partitions.every((partition) => partition.hasReached(topic))) return;
+    this.#goal = null;
+    await deletions.completed(atMs);
   }
 
   /** A partition that fails does not stop the others. */

@@ -10,6 +10,7 @@ import {
 import { Channel } from "../../src/client/connection/channel.ts";
 import { startsOfLast } from "../../src/client/reads/last-records.ts";
 import { startCluster } from "../../src/exports/testing.ts";
+import { SYSTEM_CLOCK } from "../../src/mirror/clock.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import { Positions } from "../../src/mirror/positions.ts";
 import { until } from "../until.ts";
@@ -301,18 +302,24 @@ test("a mirror that dies right after an append repeats nothing", async () => {
   onTestFinished(() => target.stop());
   for (const value of "123") await commit(a, value).then(() => abort(a));
   const mirror = () =>
-    new Mirror((side) => connect({ addresses: side === "source" ? addresses : target.addresses }), {
-      topics: [a],
-      name: null,
-      begin: null,
-      follow: false,
-      skipGaps: false,
-      pollMs: 50,
-      silenceMs: 60_000,
-      signal: new AbortController().signal,
-      advanced: () => undefined,
-      notice: () => undefined,
-    }).run();
+    new Mirror(
+      {
+        connect: (side) => connect({ addresses: side === "source" ? addresses : target.addresses }),
+        clock: SYSTEM_CLOCK,
+      },
+      {
+        topics: [a],
+        name: null,
+        begin: null,
+        follow: false,
+        skipGaps: false,
+        pollMs: 50,
+        silenceMs: 60_000,
+        signal: new AbortController().signal,
+        advanced: () => undefined,
+        notice: () => undefined,
+      },
+    ).run();
   const dying = vi.spyOn(Positions.prototype, "raise").mockRejectedValue(BOOM);
   await expect(mirror()).rejects.toBe(BOOM);
   dying.mockRestore();

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { runMirror } from "../../src/cli/mirror.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { helpersOf } from "../../src/client/groups/group-helpers.ts";
+import { SYSTEM_CLOCK } from "../../src/mirror/clock.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import type { Mirrored, MirrorOptions } from "../../src/mirror/session.ts";
 import { TestServer, type TestServerOptions } from "../api/service/grpc-harness.ts";
@@ -53,7 +54,10 @@ function start(options: Partial<MirrorOptions>, clusters = { source, target }, t
   const steps: Mirrored[] = [];
   const notices: string[] = [];
   const ended = new Mirror(
-    (side) => connect({ addresses: [clusters[side].server.address], timeoutMs }),
+    {
+      connect: (side) => connect({ addresses: [clusters[side].server.address], timeoutMs }),
+      clock: SYSTEM_CLOCK,
+    },
     {
       topics: ["default"],
       name: null,
@@ -114,6 +118,24 @@ test("a source that was restored with a new id is not copied again", async () =>
   expect(target.cluster.texts).toEqual(["a", "b", "c", "x"]);
 });
 
+test("a restored source is recognised after its first records were trimmed", async () => {
+  await append("a", "b", "c");
+  await run();
+  await restoreSource(2, "c");
+  await source.client.trim(1);
+  await expect(run()).rejects.toMatchObject({ code: "source-restored" });
+  expect(target.cluster.texts).toEqual(["a", "b", "c"]);
+});
+
+test("a new name does not copy the same records again, also from a restored source", async () => {
+  await append("a", "b");
+  await run({ name: "first" });
+  await expect(run({ name: "second" })).rejects.toThrow("use --name first");
+  await restoreSource(1, "c");
+  await expect(run({ name: "second" })).rejects.toThrow("use --name first");
+  expect(target.cluster.texts).toEqual(["a", "b"]);
+});
+
 test("a target that was restored from the source's backup does not get its records again", async () => {
   await append("a", "b");
   target.cluster.restoreFrom(source.cluster);
@@ -165,7 +187,8 @@ test("two sources are mirrored to one target, also if they are empty at first", 
   expect(await run()).toEqual({ from: 1, end: 2 });
   source = await startSide("d");
   await append("d");
-  expect(await run()).toEqual({ from: 0, end: 1 });
+  await expect(run()).rejects.toThrow("to add a second source, use --name NEW");
+  expect(await run({ name: "second" })).toEqual({ from: 0, end: 1 });
   expect(target.cluster.texts).toEqual(["a", "b", "d"]);
 });
 
@@ -336,7 +359,7 @@ test("a topic that is replaced again and again leaves no cursors behind", async 
     await source.client.deleteTopic("daily");
     counts.add((await target.client.listCursors()).length);
   }
-  expect([...counts]).toEqual([5]);
+  expect([...counts]).toEqual([7]);
 });
 
 test.each(["source", "target"] as const)("the mirror waits for the %s", async (name) => {
@@ -448,13 +471,17 @@ test("a wrong --begin is not stored", async () => {
 
 test.each([
   ["--topics", { topics: "a*b" }],
+  ["--topics is missing", { topics: undefined as never }],
   ["--begin", { topics: "orders", begin: "1" }],
   ["--name", { name: "" }],
   ["--from:", { from: "no port" }],
   ["--from-profile", { from: "127.0.0.1:1", fromCertsDir: "c", fromProfile: "p", as: "root" }],
 ])("a wrong %s is refused", async (flag, flags) => {
   const message = expect.stringContaining(flag);
-  await expect(runMirror(flags)).rejects.toMatchObject({ exitCode: 64, message });
+  await expect(runMirror({ topics: "default", ...flags })).rejects.toMatchObject({
+    exitCode: 64,
+    message,
+  });
 });
 
 test("offsets that compaction has emptied do not shift the position", async () => {

@@ -3,17 +3,16 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test, vi } from "vitest";
-import { useClusters } from "./real-clusters.ts";
+import { gate, useClusters } from "./real-clusters.ts";
 
-const { source, target, mirror, put, abort, copied } = await useClusters();
+const { source, target, mirror, clock, put, abort, copied } = await useClusters();
 const HOUR = 3_600_000;
 const PATIENCE = { timeout: 30_000 };
 
 let [tests, topic, shiftMs] = [0, "", 0];
 beforeEach(async () => {
   [topic, shiftMs] = [`topic${++tests}`, 0];
-  const { now } = Date;
-  vi.spyOn(Date, "now").mockImplementation(() => now() + shiftMs);
+  clock.wallNow = () => Date.now() + shiftMs;
   await source.createTopic(topic, { settings: { cleanup: "compact", tombstoneMs: HOUR } });
   await put(topic, "a");
 });
@@ -22,7 +21,7 @@ const once = (options = {}) => mirror(topic, options).ended;
 
 async function timeCursor() {
   const cursors = await target.listCursors(`mirror/dr/topic/${topic}/`);
-  return cursors.find(({ name }) => name.endsWith("/complete"));
+  return cursors.find(({ name }) => name.includes("/complete/"));
 }
 
 async function putAfterGap(value: string): Promise<void> {
@@ -42,18 +41,83 @@ test("a gap after a long stop ends the topic, until it is passed on request", as
   expect([await once(), await copied(topic)]).toEqual([undefined, ["a", "b", "c"]]);
 });
 
-test.each(["at the end", "at the start"])(
-  "a gap %s counts, and a new copy ends it",
-  async (where) => {
-    await once();
-    shiftMs += 2 * HOUR;
-    if (where === "at the end") await abort(topic);
-    else await put(topic, "b", "a").then(() => source.topic(topic).trim(2));
-    expect(await once()).toBe("missed-deletions");
-    await target.deleteTopic(topic);
-    expect([await once(), await copied(topic)]).toEqual([undefined, ["a"]]);
-  },
-);
+test("a gap at the end counts, and a new copy ends it", async () => {
+  await once();
+  shiftMs += 2 * HOUR;
+  await abort(topic);
+  expect(await once()).toBe("missed-deletions");
+  await target.deleteTopic(topic);
+  expect([await once(), await copied(topic)]).toEqual([undefined, ["a"]]);
+});
+
+test("a trim that may have removed a tombstone stops the topic, however recent the copy is", async () => {
+  await once();
+  await source.topic(topic).append([{ key: "a", value: null }]);
+  await put(topic, "b");
+  await source.topic(topic).trim(2);
+  expect(await once()).toBe("gap");
+  const { ended, notices } = mirror(topic, { skipGaps: true });
+  expect([await ended, notices, await copied(topic)]).toEqual([
+    undefined,
+    ["gap-skipped"],
+    ["a", "b"],
+  ]);
+});
+
+test("an interrupted first copy counts from its beginning", async () => {
+  const { hook, reached, open } = gate(/^commitCursor .*\/seen\//);
+  const first = mirror(topic, {}, hook);
+  await reached;
+  shiftMs += 2 * HOUR;
+  await putAfterGap("b");
+  expect([await once(), await copied(topic)]).toEqual(["missed-deletions", ["a"]]);
+  open();
+  await first.ended;
+});
+
+test("a short tombstoneMs counts as it is, also if it is raised afterwards", async () => {
+  await source.configureTopic(topic, { settings: { tombstoneMs: 60_000 } });
+  await once();
+  shiftMs += 61_000;
+  await putAfterGap("b");
+  expect(await once()).toBe("missed-deletions");
+  await source.configureTopic(topic, { settings: { tombstoneMs: HOUR } });
+  expect(await once()).toBe("missed-deletions");
+});
+
+test("a topic that was compacted during a long stop counts", async () => {
+  await source.configureTopic(topic, { settings: { cleanup: "delete" } });
+  await once();
+  await source.configureTopic(topic, { settings: { cleanup: "compact" } });
+  shiftMs += 2 * HOUR;
+  await putAfterGap("b");
+  expect(await once()).toBe("missed-deletions");
+});
+
+test("a running mirror goes on when compaction is turned on", async () => {
+  await source.configureTopic(topic, { settings: { cleanup: "delete" } });
+  const { notices } = mirror(topic, { follow: true });
+  await vi.waitFor(async () => expect(await copied(topic)).toEqual(["a"]), PATIENCE);
+  shiftMs += 2 * HOUR;
+  // It polls in between.
+  await source.configureTopic(topic, { settings: { recordBytesMax: 500 } });
+  await vi.waitFor(
+    async () => expect((await target.describeTopic(topic)).settings.recordBytesMax).toBe(500),
+    PATIENCE,
+  );
+  await source.configureTopic(topic, { settings: { cleanup: "compact" } });
+  await putAfterGap("b");
+  await vi.waitFor(async () => expect(await copied(topic)).toEqual(["a", "b"]), PATIENCE);
+  expect(notices).not.toContain("missed-deletions");
+});
+
+test("a partition whose copy has no keys can miss no deletion", async () => {
+  await source.topic(topic).trim(1);
+  await once();
+  shiftMs += 2 * HOUR;
+  await putAfterGap("b");
+  expect([await once(), await copied(topic)]).toEqual([undefined, ["b"]]);
+});
 
 test("a short stop, or a long one without a new gap, is harmless", async () => {
   await once();
@@ -78,11 +142,13 @@ test("a first copy, and one without a stored time, pass gaps", async () => {
 
 test("a running mirror renews the time of an idle topic, and writes nothing in between", async () => {
   const written: string[] = [];
+  await once();
+  shiftMs += HOUR / 2;
   const running = mirror(topic, { follow: true }, (method, name) => {
     if (method === "commitCursor") written.push(name);
   });
   for (let step = 0; step < 4; step++) {
-    const reachedMs = Date.now();
+    const reachedMs = clock.wallNow();
     await vi.waitFor(async () => {
       expect((await timeCursor())?.offset).toBeGreaterThan(reachedMs - HOUR / 4);
     }, PATIENCE);

@@ -1,15 +1,19 @@
 // Two real nodes, and mirrors between them whose calls to the target a test can hold back.
 
-import { afterAll, afterEach, onTestFinished, vi } from "vitest";
+import { afterAll, afterEach, beforeEach, onTestFinished, vi } from "vitest";
+import { NO_SEQUENCE } from "../../src/api/proto/rpc-messages.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { startCluster } from "../../src/exports/testing.ts";
+import { SYSTEM_CLOCK } from "../../src/mirror/clock.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import type { MirrorOptions } from "../../src/mirror/session.ts";
+import { Side } from "../../src/mirror/side.ts";
 
 /** Runs before a call to the target. `name` is that of the cursor, or the sequence of an append. */
 export type Hook = (method: string, name: string) => unknown;
 
 const HOOKED = ["commitCursor", "deleteCursor", "listCursors", "configureTopic"] as const;
+const hooks = new WeakMap<CairnClient, Hook>();
 const BOOM = new Error("boom");
 
 export async function useClusters() {
@@ -17,17 +21,21 @@ export async function useClusters() {
   const clusters = { source: await start(), target: await start() };
   const [source, target] = [clusters.source.client, clusters.target.client];
   afterAll(() => Promise.all([clusters.source.stop(), clusters.target.stop()]));
+  beforeEach(hookAppends);
   afterEach(() => void vi.restoreAllMocks());
+
+  const clock = { ...SYSTEM_CLOCK };
 
   function mirror(topic: string, options: Partial<MirrorOptions> = {}, hook?: Hook) {
     const stopper = new AbortController();
     const notices: string[] = [];
+    const connectTo = (side: keyof typeof clusters) => {
+      const client = connect({ addresses: clusters[side].addresses });
+      if (side === "target" && hook !== undefined) addHook(client, hook);
+      return client;
+    };
     const errors = new Mirror(
-      (side) => {
-        const client = connect({ addresses: clusters[side].addresses });
-        if (side === "target" && hook !== undefined) addHook(client, hook);
-        return client;
-      },
+      { connect: connectTo, clock },
       {
         topics: [topic],
         name: "dr",
@@ -56,6 +64,7 @@ export async function useClusters() {
     source,
     target,
     mirror,
+    clock,
     put: (topic: string, ...values: string[]) => source.topic(topic).append(recordsOf(values)),
     commit: (topic: string, ...values: string[]) =>
       source.transaction((tx) => tx.topic(topic).append(recordsOf(values))),
@@ -81,15 +90,19 @@ function addHook(client: CairnClient, hook: Hook): void {
       return call(...given);
     };
   }
-  const topicOf = client.topic.bind(client);
-  vi.spyOn(client, "topic").mockImplementation(((name: string) => {
-    const topic = topicOf(name);
-    const appendAs: typeof topic.appendAs = async (producer, records, options) => {
-      await hook(records[0]?.value === "?" ? "askSequence" : "append", `${producer.sequence}`);
-      return topic.appendAs(producer, records, options);
-    };
-    return { appendAs, read: topic.read.bind(topic) };
-  }) as never);
+  hooks.set(client, hook);
+}
+
+function hookAppends(): void {
+  const { append } = Side.prototype;
+  vi.spyOn(Side.prototype, "append").mockImplementation(async function (this: Side, ...given) {
+    const { sequence } = given[1];
+    await hooks.get(this.client)?.(
+      sequence === NO_SEQUENCE ? "askSequence" : "append",
+      `${sequence}`,
+    );
+    return append.apply(this, given);
+  });
 }
 
 /** Holds back the first call for which "METHOD NAME" matches, once `skipped` such calls have passed. */

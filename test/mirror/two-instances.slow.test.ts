@@ -6,8 +6,8 @@ import { gate, useClusters } from "./real-clusters.ts";
 
 const { source, target, mirror, put, commit, abort, copied } = await useClusters();
 const COMPACT = { settings: { cleanup: "compact" } } as const;
-/** The cursor that an instance stores after an append that passed a gap. */
-const AFTER_GAP = /^commitCursor .*\/(skipped|at\/)/;
+/** The first cursor that an instance stores after its first append. */
+const AFTER_APPEND = /^commitCursor .*\/(done|seen\/)/;
 
 let [tests, topic] = [0, ""];
 beforeEach(() => {
@@ -34,7 +34,7 @@ test("an instance that opens slowly continues after what the other has copied me
   await put(topic, "b", "c");
   const resume = await startUntil(/^askSequence/);
   // The other instance has not stored its last record yet.
-  const finish = await startUntil(/^commitCursor .*\/last\//);
+  const finish = await startUntil(AFTER_APPEND);
   await resume();
   await finish();
   expect(await copied(topic)).toEqual(["a", "b", "c"]);
@@ -54,26 +54,26 @@ test("a late instance does not move the position back", async () => {
   await source.createTopic(topic);
   await abort(topic);
   await put(topic, "a");
-  const resume = await startUntil(AFTER_GAP);
+  const resume = await startUntil(/^commitCursor .*\/seen\//);
   await abort(topic);
   await put(topic, "b", "c");
-  const finish = await startUntil(/^commitCursor .*\/last\//);
+  const finish = await startUntil(AFTER_APPEND);
   await resume();
   await once();
   await finish();
   expect(await copied(topic)).toEqual(["a", "b", "c"]);
 });
 
-test("an instance that repeats a batch of a compacted topic makes the next one skip nothing", async () => {
+test("a second instance repeats no batch of a compacted topic", async () => {
   await source.createTopic(topic, COMPACT);
   await abort(topic);
   await put(topic, "a", "b");
-  const resume = await startUntil(AFTER_GAP);
+  const resume = await startUntil(/^commitCursor .*\/seen\//);
   await once();
   await resume();
   await put(topic, "c", "d", "e");
   await once();
-  expect(await copied(topic)).toEqual([..."ababcde"]);
+  expect(await copied(topic)).toEqual([..."abcde"]);
 });
 
 test("records that were trimmed after the other instance had copied them are no gap", async () => {
@@ -81,7 +81,7 @@ test("records that were trimmed after the other instance had copied them are no 
   await put(topic, "a");
   await once();
   await put(topic, "b", "c");
-  const { hook, reached, open } = gate(/^commitCursor .*\/last\//);
+  const { hook, reached, open } = gate(AFTER_APPEND);
   const late = mirror(topic, { skipGaps: true, follow: true }, hook);
   await reached;
   await put(topic, "d", "e");
@@ -151,9 +151,7 @@ test.each(["delete", "compact"] as const)(
     }
     for (const { stop } of all) await stop();
     await vi.waitFor(once, { timeout: 30_000 });
-    const got = await copied(topic);
-    expect(cleanup === "compact" ? [...new Set(got)] : got).toEqual(values);
-    expect(got.at(-1)).toBe(values.at(-1));
+    expect(await copied(topic)).toEqual(values);
     const codes = all.flatMap(({ notices }) => notices);
     expect(codes.filter((code) => code !== "overtaken" && code !== "recovered")).toEqual([]);
     expect((await target.listCursors(`mirror/dr/topic/${topic}/`)).length).toBeLessThan(10);
@@ -161,16 +159,69 @@ test.each(["delete", "compact"] as const)(
   120_000,
 );
 
-test.each(["delete", "compact"] as const)("the cursors of 0.7 hold: %s", async (cleanup) => {
-  await source.createTopic(topic, { settings: { cleanup } });
-  await abort(topic);
+test("an instance that sleeps through the deletion of the copy leaves the new one alone", async () => {
+  await source.createTopic(topic);
   await put(topic, "a", "b");
+  const resume = await startUntil(/^commitCursor .*\/seen\//);
+  await target.deleteTopic(topic);
+  const finish = await startUntil(/^append/);
+  await resume();
   await once();
-  const prefix = `mirror/dr/topic/${topic}/${(await source.describeTopic(topic)).id}/`;
-  for (const { name } of await target.listCursors(prefix))
-    if (name !== `${prefix}0`) await target.deleteCursor(name);
-  await target.commitCursor(`${prefix}0/skipped`, 2, { anyOffset: true });
-  await put(topic, "c");
+  await finish();
+  expect(await copied(topic)).toEqual(["a", "b"]);
+});
+
+test("a late append does not reach the topic that has replaced its copy", async () => {
+  await source.createTopic(topic);
+  await put(topic, "a");
+  const resume = await startUntil(/^append/);
+  await target.deleteTopic(topic);
+  await target.createTopic(topic);
+  expect([await resume(), await copied(topic)]).toEqual(["topic-deleted", []]);
+});
+
+test("a late append of a deleted source topic does not follow the records of the new one", async () => {
+  await source.createTopic(topic);
+  await put(topic, "old");
+  const resume = await startUntil(/^append/);
+  await source.deleteTopic(topic);
+  await source.createTopic(topic);
+  await put(topic, "new");
   await once();
-  expect(await copied(topic)).toEqual(["a", "b", "c"]);
+  expect([await resume(), await copied(topic)]).toEqual(["overtaken", ["new"]]);
+});
+
+test("a mirror begins in a partition that another program appends to without a pause", async () => {
+  for (const side of [source, target]) await side.createTopic(topic);
+  await put(topic, "a");
+  const other = () => target.topic(topic).append([{ value: "other" }]);
+  expect(await mirror(topic, {}, (method) => method === "append" && other()).ended).toBeUndefined();
+  expect((await copied(topic)).filter((value) => value !== "other")).toEqual(["a"]);
+});
+
+test("a running mirror passes a transaction's end before a trim makes it a gap", async () => {
+  await source.createTopic(topic);
+  const running = mirror(topic, { follow: true });
+  await commit(topic, "a");
+  await vi.waitFor(
+    async () => {
+      const cursors = await target.listCursors(`mirror/dr/topic/${topic}/`);
+      expect(cursors.find(({ name }) => name.endsWith("/done"))?.offset).toBe(2);
+    },
+    { timeout: 30_000 },
+  );
+  await running.stop();
+  await source.topic(topic).trim(2);
+  await put(topic, "b");
+  await once();
+  expect(await copied(topic)).toEqual(["a", "b"]);
+});
+
+test("a copy whose cursors were deleted stops", async () => {
+  await source.createTopic(topic);
+  await put(topic, "a");
+  await once();
+  for (const { name } of await target.listCursors(`mirror/dr/topic/${topic}/`))
+    await target.deleteCursor(name);
+  expect([await mirror(topic).ended, await copied(topic)]).toEqual(["position-lost", ["a"]]);
 });

@@ -108,7 +108,9 @@ export function addMirror(root: Command): void {
   root
     .command("mirror")
     .summary("copy the records of one cluster to another")
-    .description("Copy the records of one cluster to another, each once. Resumes where it stopped.")
+    .description(
+      "Copy topics of one cluster to another, each record once. Resumes where it stopped.",
+    )
     .option("--from <LIST>", "members of the source: host:port,...")
     .option("--to <LIST>", "members of the target: host:port,...")
     .option("--from-profile <FILE>", "profile of the source")
@@ -116,7 +118,7 @@ export function addMirror(root: Command): void {
     .option("--from-certs-dir <DIR>", "has ca.pem, SUBJECT-client.pem and its key")
     .option("--to-certs-dir <DIR>", "the same for the target")
     .option("--as <SUBJECT>", "the client certificates to use [root]")
-    .option("--topics <LIST>", "topics to copy, such as orders,team-* [default]")
+    .option("--topics <LIST>", "topics to copy, such as orders,team-* or * (required)")
     .option("--name <NAME>", "name of this mirror [the source's cluster id]")
     .addOption(rare("--begin <OFFSET>", "first offset of a new mirror [the source's first]"))
     .addOption(rare("--skip-gaps", "continue after records or tombstones that the source removed"))
@@ -126,7 +128,7 @@ export function addMirror(root: Command): void {
 
 Example:
   cairn mirror --from 10.0.0.1:8400 --from-certs-dir certs \\
-    --to 10.1.0.1:8400 --to-certs-dir other/certs --follow`)
+    --to 10.1.0.1:8400 --to-certs-dir other/certs --topics '*' --follow`)
     .action(async (flags) => (await import("../mirror.ts")).runMirror(flags));
 }
 

@@ -16,13 +16,14 @@ const FILLER = "x".repeat(250);
 const text = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, n) => `line ${from + n} ${FILLER}\n`).join("");
 const profileOf = (folder: string) => path.join(folder, ".cairn", "profile.yaml");
-const flags = [
+const sides = [
   "mirror",
   "--from-profile",
   profileOf(folders.source),
   "--to-profile",
   profileOf(folders.target),
 ];
+const flags = [...sides, "--topics", "default"];
 
 beforeAll(async () => {
   for (const cwd of Object.values(folders))
@@ -46,17 +47,32 @@ test("a mirror that is killed repeatedly copies every record once, in order", as
   const consumed = await cairn(["consume"], { cwd: folders.target });
   expect(consumed.stdout === text(0, 3 * ROUND)).toBe(true);
   const again = await cairn(flags);
-  expect([again.code, again.stderr]).toEqual([0, expect.stringContaining("nothing new")]);
+  expect([again.code, again.stderr]).toEqual([0, expect.stringContaining("1 topic, 0 records")]);
 }, 120_000);
 
 test("without certificates, the error names only flags that the command has", async () => {
-  const { stderr } = await cairn("mirror --from 127.0.0.1:1 --to 127.0.0.1:2".split(" "));
+  const { stderr } = await cairn(
+    "mirror --from 127.0.0.1:1 --to 127.0.0.1:2 --topics a".split(" "),
+  );
   expect(stderr.match(/--[\w-]+/g)).toEqual(["--from-certs-dir", "--from-profile"]);
+});
+
+test("without --topics, the mirror does not start", async () => {
+  const { code, stderr } = await cairn(sides);
+  expect([code, stderr]).toEqual([64, expect.stringContaining("--topics '*'")]);
 });
 
 test("a cluster is not mirrored to itself", async () => {
   const own = profileOf(folders.source);
-  const refused = await cairn(["mirror", "--from-profile", own, "--to-profile", own]);
+  const refused = await cairn([
+    "mirror",
+    "--from-profile",
+    own,
+    "--to-profile",
+    own,
+    "--topics",
+    "*",
+  ]);
   expect(refused).toMatchObject({ code: 64 });
   expect(refused.stderr).toContain("the same cluster");
 });
@@ -67,7 +83,7 @@ test("a reset at the target skips the copied retries that were due, and no other
   for (const topic of [retries, "orders"]) await run(folders.source, `topics create ${topic}`);
   const copyRetry = async () => {
     await run(folders.source, `produce --topic ${retries}`, "a\n");
-    expect(await cairn([...flags, "--topics", `${retries},orders`])).toMatchObject({ code: 0 });
+    expect(await cairn([...sides, "--topics", `${retries},orders`])).toMatchObject({ code: 0 });
     return new Date().toISOString();
   };
   const [between, after] = [await copyRetry(), await copyRetry()];

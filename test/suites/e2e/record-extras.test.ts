@@ -25,7 +25,7 @@ test("a mirror keeps null values, empty values and the producer's times", async 
     code: 0,
   });
   const sides = ["--from-profile", profileOf(source), "--to-profile", profileOf(target)];
-  expect(await cairn(["mirror", ...sides])).toMatchObject({ code: 0 });
+  expect(await cairn(["mirror", ...sides, "--topics", "default"])).toMatchObject({ code: 0 });
   const { stdout } = await cairn(["consume", "--json"], { cwd: target });
   const timed = records.map((each) => ({ ...each, time: new Date(each.createdMs).toISOString() }));
   expect(

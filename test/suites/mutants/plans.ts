@@ -1,6 +1,7 @@
 // The plans on which mutants are tried.
 
 import { readFileSync } from "node:fs";
+import { SCENE_NAMES, type Scene } from "../../../sim/mirror/mirror-plan.ts";
 import { decodePlan, FUZZER_NAMES, type Plan, planOf } from "../../../sim/plan/plan.ts";
 import type { Profile } from "../../../sim/plan/profiles.ts";
 import { drawSeed } from "../../../sim/plan/swarm.ts";
@@ -18,4 +19,11 @@ export function planFor(seed: string, profile: Profile): Plan {
   if (!file.endsWith(".json")) return drawSeed(seed, profile);
   const plan = decodePlan(readFileSync(file, "utf8"));
   return nth === undefined ? plan : { ...plan, seed: `${plan.seed}-${nth}` };
+}
+
+/** For a seed such as `mirror-trim-race#2`: the seed of the mirror's plan, and its only scene. */
+export function findMirrorSeed(seed: string): [string, Scene] | null {
+  const [name, nth = "1"] = seed.split("#");
+  const scene = SCENE_NAMES.find((each) => name === `mirror-${each}`);
+  return scene === undefined ? null : [nth, scene];
 }

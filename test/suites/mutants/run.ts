@@ -9,7 +9,7 @@ import { EXIT_CODES, EXIT_USAGE } from "../../../sim/run.ts";
 import { type Build, buildBroken } from "./build.ts";
 import { MUTANTS, SEEDS_MAX, seedsFor } from "./catalogue.ts";
 import { isStale, type Mutant } from "./mutant.ts";
-import { planFor } from "./plans.ts";
+import { findMirrorSeed, planFor } from "./plans.ts";
 import type { Kill } from "./seed-runner.ts";
 import { SeedRunnerProcess } from "./seed-runner-process.ts";
 
@@ -55,7 +55,9 @@ async function hunt(
     print(`SURVIVED ${mutant.name}: ${where} in ${seconds} s did not notice`);
     return EXIT_CODES.unknown;
   }
-  await runBroken(broken, { ...runOf(kill.seed), mutant: mutant.name }, options, print);
+  const mirrorSeed = findMirrorSeed(kill.seed);
+  if (mirrorSeed !== null) await tellMirrorSeed(broken, mirrorSeed, print);
+  else await runBroken(broken, { ...runOf(kill.seed), mutant: mutant.name }, options, print);
   print(`KILLED ${mutant.name} by seed ${kill.seed}, ${kill.property}, in ${seconds} s`);
   return EXIT_CODES[kill.verdict];
 }
@@ -70,6 +72,16 @@ async function runBroken(
   const url = pathToFileURL(path.join(broken.dist, "sim", "commands", "one-run.js")).href;
   const { runOne }: typeof import("../../../sim/commands/one-run.ts") = await import(url);
   return unlessItHangs(run, print, () => runOne(run, options, print));
+}
+
+async function tellMirrorSeed(
+  broken: Build,
+  [seed, scene]: [string, string],
+  print: Print,
+): Promise<void> {
+  const url = pathToFileURL(path.join(broken.dist, "sim", "commands", "mirror-main.js")).href;
+  const { mirrorMain }: typeof import("../../../sim/commands/mirror-main.ts") = await import(url);
+  await mirrorMain(["--seed", seed, "--scene", scene], print);
 }
 
 function runOf(seed: string): NamedRun {

@@ -32,7 +32,9 @@ function switchOn(names: readonly string[]): void {
 // Modules call edited functions while they load, so the switches must exist first.
 switchOn([]);
 const { runPlanAsync } = await import("../../../sim/run-async.ts");
-const { planFor } = await import("./plans.ts");
+const { drawMirrorPlan } = await import("../../../sim/mirror/mirror-plan.ts");
+const { runMirrorPlan } = await import("../../../sim/mirror/mirror-run.ts");
+const { findMirrorSeed, planFor } = await import("./plans.ts");
 const { watchForHangs } = await import("../../../sim/explain/hang-watch.ts");
 
 // The parent takes the end of this process for a failure of its seed.
@@ -40,7 +42,10 @@ watchForHangs(() => [], 2);
 
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);
-  const { verdict, violation } = await runPlanAsync(planFor(seed, profile));
+  const mirrorSeed = findMirrorSeed(seed);
+  const { verdict, violation } = await (mirrorSeed === null
+    ? runPlanAsync(planFor(seed, profile))
+    : runMirrorPlan(drawMirrorPlan(...mirrorSeed)));
   process.send?.({ kill: violation && { ...violation, seed, verdict } } satisfies Reply);
 });
 process.on("disconnect", () => process.exit());
