@@ -18,6 +18,7 @@ export const OLD_CLUSTERS = {
   "0.3":          { producersMax: 10_000, hasTopics: true,  hasObjects: false },
   "0.6":          { producersMax: 10_000, hasTopics: true,  hasObjects: false },
   "0.7":          { producersMax: 10_000, hasTopics: true,  hasObjects: true },
+  "0.8":          { producersMax: 10_000, hasTopics: true,  hasObjects: true },
 } as const satisfies Record<string, OldClusterFacts>;
 export type OldClusterName = keyof typeof OLD_CLUSTERS;
 export const OLD_CLUSTER_NAMES = Object.keys(OLD_CLUSTERS) as OldClusterName[];

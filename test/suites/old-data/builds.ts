@@ -21,6 +21,7 @@ export const BUILDS = {
   "0.3":           { commit: "35002eb1", featureLevel: 4, hasTopics: true,  bucket: null,        objects: null },
   "0.6":           { commit: "653f20d8", featureLevel: 5, hasTopics: true,  bucket: null,        objects: null },
   "0.7":           { commit: "374866eb", featureLevel: 5, hasTopics: true,  bucket: "plain",     objects: "plain" },
+  "0.8":           { commit: "f8b141d1", featureLevel: 6, hasTopics: true,  bucket: "plain",     objects: "plain" },
 } as const satisfies Record<string, OldBuild>;
 
 /** All data was written before this time, at which the simulator's clocks begin. */

@@ -47,6 +47,7 @@ function* findFormats(file: string, bytes: Uint8Array): Generator<string> {
   for (const { head } of framesIn(file, bytes)) {
     const { frame, kind, codec, isCompacted } = head;
     yield* [`frame ${frame[0]}`, `kind ${frame[1]}`, `codec ${codec}`];
+    if (head.idempotency !== undefined) yield "idempotency keys";
     if (isCompacted === true && file.endsWith(".store")) yield "compacted frames in the log";
     if (kind === "membership" || kind === "trim") yield `${kind} ${frame[FRAME_HEADER_BYTES]}`;
   }
@@ -77,13 +78,15 @@ function listDocumented(): string[] {
       (versions.match(/\d+/g) ?? []).map((version) => `${name.toLowerCase()} ${version}`),
     ),
     ...[...kinds.matchAll(/\| (\d+) \|/g)].map(([, kind]) => `kind ${kind}`),
-    ...[...FORMATS.matchAll(/\bTag (\d+)(?: has|, once)/g)].map(([, tag]) => `section ${tag}`),
+    ...[...FORMATS.matchAll(/\bTag (\d+)(?: has|, once|, while)/g)].map(
+      ([, tag]) => `section ${tag}`,
+    ),
   ];
 }
 
 /** The page has these in its running text. */
 const IN_TEXT = [
-  ...numbered("hard state", 1, 7),
+  ...numbered("hard state", 1, 8),
   ...numbered("membership", 1, 3),
   ...numbered("trim", 1, 3),
   ...numbered("archive", 1, 2),
@@ -93,6 +96,7 @@ const IN_TEXT = [
     "compacted frames in the log",
     "waits of tombstones",
     "users file",
+    "idempotency keys",
   ],
 ];
 

@@ -22,6 +22,7 @@ export async function writeEarlier(agents: OldAgents, client: CairnClient, can: 
   if (can.featureLevel >= 1) await writeTransactions(agents, client);
   if (can.featureLevel === 3) await expireProducers(client);
   if (can.featureLevel >= 4) await runWorkers(client);
+  if (can.featureLevel >= 6) await writeKeys(client);
   // The archive takes only full segments.
   for (const n of range(can.hasTopics ? 50 : 0))
     await client.topic("busy").append([{ value: `${n}`.padEnd(2000) }]);
@@ -121,6 +122,19 @@ async function writeTransactions(agents: OldAgents, client: CairnClient): Promis
     await (n % 3 === 1 ? kafkas.abort() : kafkas.commit());
   }
   await producer.disconnect();
+}
+
+/** The keys of the first topic expire, and those of the second stay. */
+async function writeKeys(client: CairnClient): Promise<void> {
+  const windows = { hooks: 1000, payments: 30 * 86_400_000 };
+  for (const [name, idempotencyWindowMs] of Object.entries(windows)) {
+    await client.createTopic(name, { partitions: 2, settings: { idempotencyWindowMs } });
+    for (const n of range(3)) {
+      const records = range(4).map((k) => ({ key: `account-${k}`, value: `${n}` }));
+      await client.topic(name).append(records, { idempotencyKey: `request-${n}` });
+    }
+  }
+  await client.topic("prices").append([{ key: "free", value: "" }]);
 }
 
 async function expireProducers(client: CairnClient): Promise<void> {
