@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Builds a released commit from this repository's history, and prints the path of its command:
-// `released.mjs 374866eb`. The build stays in .cairn/released, so only the first call takes time.
+// `released.mjs f8b141d1`. The build stays in .cairn/released, so only the first call takes time.
 // Exit code 2: the clone lacks the commit.
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";

@@ -204,7 +204,7 @@ jobs:
         include:
           - { name: three-nodes, flags: --minutes 30 }
           - { name: one-node, flags: --minutes 15 --nodes 1 }
-          - { name: upgrade, flags: --minutes 15 --upgrade-from 374866eb }
+          - { name: upgrade, flags: --minutes 15 --upgrade-from f8b141d1 }
           - { name: early-ack, flags: --minutes 0 --mutant ack-before-fsync --first power-hung-witness }
           - { name: no-sync, flags: --minutes 0 --mutant writes-not-synced --first power-all }
           - { name: no-majority, flags: --minutes 0 --mutant commit-without-majority --first isolate-leader }

@@ -2,15 +2,7 @@
 
 import { CompressionTypes } from "kafkajs";
 import { freeAddresses } from "../kafka/brokers.ts";
-import {
-  asNew,
-  type Bed,
-  type ClientOptions,
-  perCall,
-  perRecord,
-  type Use,
-  type Uses,
-} from "./bed.ts";
+import { type Bed, type ClientOptions, perCall, perRecord, type Use, type Uses } from "./bed.ts";
 import { type Cost, type Load, measure } from "./costs.ts";
 import { ORDER } from "./orders.ts";
 
@@ -104,7 +96,7 @@ function embedding(shape: Shape): Use["measure"] {
 export const APPEND_USES: Uses = {
   "kafkajs-send-one": perCall(null, sending({ singles: 1 })),
   "append-one": perCall("kafkajs-send-one", appending({ singles: 1 })),
-  "append-once": asNew(perCall("kafkajs-send-one", appending({ singles: 1 }, {}, true))),
+  "append-once": perCall("kafkajs-send-one", appending({ singles: 1 }, {}, true)),
   "append-1000": perRecord("kcat-produce", appending({ singles: 1000 })),
   "append-1000-keys": perRecord("kcat-produce-headers", appending({ singles: 1000, isFull: true })),
   "append-batch": perRecord("kcat-produce", appending({})),

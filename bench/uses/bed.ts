@@ -17,8 +17,6 @@ export interface Use {
   readonly per: "record" | "call";
   /** The name of the use that this one is compared with. Null: it is itself only a floor. */
   readonly floor: string | null;
-  /** Cairn 0.7 lacks the feature. */
-  readonly isNew?: boolean;
   measure(bed: Bed): Promise<Cost>;
 }
 
@@ -248,8 +246,4 @@ export function perRecord(floor: string | null, measure: Use["measure"]): Use {
 
 export function perCall(floor: string | null, measure: Use["measure"]): Use {
   return { per: "call", floor, measure };
-}
-
-export function asNew(use: Use): Use {
-  return { ...use, isNew: true };
 }

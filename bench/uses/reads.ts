@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import {
-  asNew,
   type Bed,
   type Client,
   type Filling,
@@ -100,11 +99,9 @@ export const READ_USES: Uses = {
     null,
     passing(readIntoMap, () => COMPACTED),
   ),
-  table: asNew(
-    perRecord(
-      "read-into-map",
-      passing(loadTable, () => COMPACTED),
-    ),
+  table: perRecord(
+    "read-into-map",
+    passing(loadTable, () => COMPACTED),
   ),
   "read-one": perCall("echo-v1-consume", lookingUp(false)),
   "read-one-by-time": perCall("echo-v1-consume", lookingUp(true)),

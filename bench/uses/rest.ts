@@ -2,7 +2,7 @@
 
 import * as http from "node:http";
 import * as https from "node:https";
-import { asNew, type Bed, type Endpoints, type Use, type Uses } from "./bed.ts";
+import type { Bed, Endpoints, Use, Uses } from "./bed.ts";
 import { type Cost, measure } from "./costs.ts";
 
 const KEPT_ALIVE = new http.Agent({ keepAlive: true });
@@ -38,15 +38,14 @@ export function besideEcho(
   name: string,
   per: Use["per"],
   use: (bed: Bed, server: Endpoints) => Promise<Cost>,
-  mark = (own: Use): Use => own,
 ): Uses {
   return {
     [`echo-${name}`]: { per, floor: null, measure: async (bed) => use(bed, await bed.echo()) },
-    [name]: mark({
+    [name]: {
       per,
       floor: `echo-${name}`,
       measure: async (bed) => use(bed, await bed.agent()),
-    }),
+    },
   };
 }
 
@@ -74,8 +73,8 @@ function reading(query = "") {
 export const REST_USES: Uses = {
   ...besideEcho("rest-append", "call", appending(3000, 1)),
   ...besideEcho("rest-append-32", "call", appending(9000, 32)),
-  ...besideEcho("rest-append-once", "call", appending(3000, 1, 1, true), asNew),
-  ...besideEcho("rest-append-batch", "record", appending(300, 1, BATCH_RECORDS), asNew),
+  ...besideEcho("rest-append-once", "call", appending(3000, 1, 1, true)),
+  ...besideEcho("rest-append-batch", "record", appending(300, 1, BATCH_RECORDS)),
   ...besideEcho("rest-read", "call", async (bed, server) => {
     const url = `http://${server.rest}/topics/${await bed.filled()}/records`;
     return measure([server], { calls: bed.scaled(3000) }, (nth) =>
@@ -83,5 +82,5 @@ export const REST_USES: Uses = {
     );
   }),
   ...besideEcho("rest-read-1000", "record", reading()),
-  ...besideEcho("rest-read-json", "record", reading("&format=json"), asNew),
+  ...besideEcho("rest-read-json", "record", reading("&format=json")),
 };

@@ -32,7 +32,7 @@ export async function runUsesBench(
   { json, against, rounds = 1, seed = String(Date.now()), recordBytes }: UsesFlags,
 ): Promise<Row[]> {
   const builds = buildsOf(against);
-  const plan = planSuites(only, against !== undefined);
+  const plan = planSuites(only);
   const scale = size === "quick" ? QUICK_SCALE : 1;
   const rows: Row[] = [];
   process.stderr.write(`the records are drawn from --seed ${seed}\n`);
@@ -48,12 +48,12 @@ export async function runUsesBench(
   return rows;
 }
 
-/** Returns the names of the chosen uses, for each suite. Two builds share no new use, and need no floors. */
-function planSuites(only: readonly string[] | null, isCompared: boolean): string[][] {
+/** Returns the names of the chosen uses, for each suite. */
+function planSuites(only: readonly string[] | null): string[][] {
   return Object.entries(SUITES).flatMap(([suite, uses]) => {
-    const chosen = Object.entries(uses).filter(([name, { floor, isNew }]) => {
+    const chosen = Object.entries(uses).filter(([name, { floor }]) => {
       const isInSuite = floor !== null && (only?.includes(suite) ?? true);
-      return (isInSuite || only?.includes(name)) && !(isCompared && isNew);
+      return isInSuite || only?.includes(name);
     });
     return chosen.length === 0 ? [] : [chosen.map(([name]) => name)];
   });

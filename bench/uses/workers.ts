@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { WorkOptions } from "../../src/exports/client.ts";
-import { asNew, type Bed, type Client, type Filling, perRecord, type Uses } from "./bed.ts";
+import { type Bed, type Client, type Filling, perRecord, type Uses } from "./bed.ts";
 import { GZIP } from "./commands.ts";
 import { type Cost, measure } from "./costs.ts";
 import { type Pass, passing } from "./reads.ts";
@@ -114,11 +114,9 @@ export const WORKER_USES: Uses = {
     "kafkajs-consume",
     passing(working({ concurrency: 50, order: "key" }), many),
   ),
-  "work-rate-limit": asNew(
-    perRecord(
-      "kafkajs-consume",
-      passing(working({ rateLimit: { calls: 100_000, perMs: 10 } }), many),
-    ),
+  "work-rate-limit": perRecord(
+    "kafkajs-consume",
+    passing(working({ rateLimit: { calls: 100_000, perMs: 10 } }), many),
   ),
   "kafkajs-1ms": perRecord(null, passing(consumingWithKafkajs(waitBriefly), few)),
   "work-1ms": perRecord("kafkajs-1ms", passing(working({}, waitBriefly), few)),

@@ -3,7 +3,7 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
-import { afterAll, expect, expectTypeOf, onTestFinished, test } from "vitest";
+import { afterAll, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import {
   APPEND_RECORDS_MAX,
   appendBatchesRequest,
@@ -11,6 +11,7 @@ import {
 } from "../../src/api/proto/cairn-append.ts";
 import { CLUSTER_METADATA } from "../../src/api/proto/rpc-messages.ts";
 import { RPC } from "../../src/api/proto/rpcs.ts";
+import { BatchAdmission } from "../../src/api/service/appends/batch-admission.ts";
 import {
   AppendQueue,
   NO_CONDITIONS,
@@ -173,22 +174,28 @@ async function appendUnmarked(name: string, metadata: Metadata): Promise<void> {
     .toArray();
 }
 
-test("the empty value of another gRPC client is data", async () => {
+test("an empty value without a mark is data, whichever client sends it", async () => {
   await client.createTopic("outside", COMPACT);
-  await appendUnmarked("outside", new Metadata());
+  const metadata = new Metadata();
+  metadata.set(CLUSTER_METADATA, client.cluster as string);
+  await appendUnmarked("outside", metadata);
   expect(await marks("outside")).toEqual([false, false, false]);
 });
 
-test("the empty value of a client of 0.7 is a tombstone, but only in a compacted topic", async () => {
+test("an empty value that 0.7 has stored is a tombstone, but only in a compacted topic", async () => {
   await client.createTopic("old-table", COMPACT);
   await client.createTopic("old-log");
-  const metadata = new Metadata();
-  metadata.set(CLUSTER_METADATA, client.cluster as string);
+  const { batch } = BatchAdmission.prototype;
+  function storeUnmarked(this: BatchAdmission, ...[request, ...rest]: Parameters<typeof batch>) {
+    const records = request.records.map(({ isNull: _, ...unmarked }) => unmarked);
+    return batch.call(this, { ...request, records }, ...rest);
+  }
   for (const [name, value] of [
     ["old-table", null],
     ["old-log", ""],
   ] as const) {
-    await appendUnmarked(name, metadata);
+    const spy = vi.spyOn(BatchAdmission.prototype, "batch").mockImplementation(storeUnmarked);
+    await appendUnmarked(name, new Metadata()).finally(() => spy.mockRestore());
     const texts = client.topic(name, { codec: "text" });
     await texts.append([{ key: "last", value: "x" }]);
     expect((await all(texts.read())).map((each) => each.value)).toEqual([value, value, value, "x"]);

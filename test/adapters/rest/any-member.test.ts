@@ -87,9 +87,3 @@ test("the outcome is unknown if the leader falls silent, and the append is not s
   expect([status, json.error.reason]).toEqual([500, "OUTCOME_UNKNOWN"]);
   expect(await cluster.values("default")).toEqual([]);
 });
-
-test("a leader that accepts only level 5, as one of 0.7, is sent no records", async () => {
-  const cluster = new RestCluster(3, { featureLevelMax: 5 });
-  const { status, json } = await cluster.post("/", text("x"), { at: cluster.nodes.followers[0] });
-  expect([status, json.error.leader]).toEqual([421, `${cluster.nodes.leader.name}:1`]);
-});

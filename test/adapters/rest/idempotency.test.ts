@@ -293,46 +293,19 @@ describe("a full table", () => {
   });
 });
 
-test("level 5 refuses keys and windows, until the upgrade is finished", async () => {
-  const { cluster, nodes, put, configure, restart, stored } = await start(
-    3,
-    1,
-    {},
-    { featureLevelMax: 5 },
-  );
-  const expectRefusals = async () => {
-    for (const at of nodes.members) {
-      const { status, json } = await put("k", "v", at);
-      expect([status, json.error.message]).toEqual([
-        409,
-        expect.stringContaining("cairn upgrade finish"),
-      ]);
-    }
-    expect(await configure({ idempotencyWindowMs: 1000 })).toMatchObject({ fault: { level: 6 } });
-  };
-  const finish = () => cluster.settle(cluster.service().admin.finishUpgrade(ann));
-  for (const member of nodes.members) {
-    await expectRefusals();
-    expect(await finish()).toMatchObject({ fault: { code: "feature-unavailable" } });
-    member.options = { featureLevelMax: 6 };
-    restart([member]);
-  }
-  await expectRefusals();
-  expect(await finish()).toEqual({ featureLevel: 6 });
-  expect([(await put("k")).status, (await put("k")).status, await stored()]).toEqual([
-    200,
-    200,
-    "v",
-  ]);
-});
-
 test.each([
   ["values", "", "1 to 255 bytes, this one has 0"],
   ["values", "k".repeat(256), "this one has 256"],
   ["values", "\xff", "expected UTF-8"],
-  ["records", "k", 'write {"records":[…]}'],
 ])("a bad key is refused: %# at %s", async (path, key, message) => {
   const { cluster } = await start();
   const { status, json } = await cluster.post(`/topics/t/${path}`, { record: {} }, keyed(key));
   expect([status, json.error.message]).toEqual([400, expect.stringContaining(message)]);
+});
+
+test("a single record takes a key, too", async () => {
+  const { cluster, stored } = await start();
+  const post = () =>
+    cluster.post("/topics/t/records?format=text", { record: { value: "v" } }, keyed("k"));
+  expect([(await post()).text, await stored()]).toEqual([(await post()).text, "v"]);
 });

@@ -39,7 +39,7 @@ test("a machine that a snapshot replaces during a read gets no entry of that rea
 });
 
 test("a checkpoint is refused if a topic that its machine has not read has records", () => {
-  const saved = withMachine({ topics: ["old"] }).applier.save(true) as never;
+  const saved = withMachine({ topics: ["old"] }).applier.save() as never;
   const opened = { checkpoint: { at: { index: 9 } }, base: { index: 5 } } as never;
   const begin = (topics: string[]) => {
     const { applier } = withMachine({ topics });

@@ -42,7 +42,7 @@ export async function copyBuild(checkout: string, copy: string, roundMs: number)
     symlinkSync(path.join(checkout, name), path.join(copy, name));
   }
   const features = path.join(compiled, "core/base/features.js");
-  if (!existsSync(features)) throw new Error(`${checkout} is older than 0.7`);
+  if (!existsSync(features)) throw new Error(`${checkout} is older than 0.8`);
   const { FEATURE_LEVEL_MAX } = await import(pathToFileURL(features).href);
   const archiving = findModule(compiled, "/archiving.js");
   const code = readFileSync(archiving, "utf8");

@@ -125,21 +125,16 @@ describe.skipIf(released === "")("servers of the previous release", { timeout: 3
       await client.append([{ value: `led by n${nth}` }]);
     };
     const appendOnce = () => topic.append([{ value: "once" }], { idempotencyKey: "k" });
-    const expectNoKeys = async () => {
-      const settings = { idempotencyWindowMs: 60_000 };
-      for (const call of [appendOnce, () => client.configureTopic("orders", { settings })])
-        await expect(call()).rejects.toThrow(/feature level 6.*cairn upgrade finish/);
-    };
-    await expectNoKeys();
+    const first = await appendOnce();
     for (const nth of NAMES.keys()) {
       await servers.stop(nth, nth === 1 ? "SIGKILL" : "SIGTERM");
       servers.start(nth, mainFile);
       await appendOn(nth);
       // The last of the old servers leads the new ones.
       if (nth === 1) await appendOn(2);
-      await expectNoKeys();
+      expect(await appendOnce()).toEqual(first);
     }
-    // Until the upgrade is finished, a member can go back.
+    // A member can go back.
     await servers.stop(0);
     servers.start(0, released);
     await appendOn(0);
@@ -147,7 +142,7 @@ describe.skipIf(released === "")("servers of the previous release", { timeout: 3
     servers.start(0, mainFile);
     await appendOn(0);
     expect(await client.finishUpgrade()).toBe(FEATURE_LEVEL_MAX);
-    expect(await appendOnce()).toEqual(await appendOnce());
+    expect(await appendOnce()).toEqual(first);
     await servers.stop(0);
     servers.wipe(0);
     servers.start(0, mainFile);

@@ -4,8 +4,8 @@
 import { spawnSync } from "node:child_process";
 import { repository } from "../e2e/program.ts";
 
-/** 0.7 */
-const PREVIOUS_RELEASE = "374866eb";
+/** 0.8 */
+const PREVIOUS_RELEASE = "f8b141d1";
 const LACKS_COMMIT = 2;
 
 /** Its command, which is built if necessary. Null in a clone without its history. */

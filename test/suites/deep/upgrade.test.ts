@@ -1,6 +1,6 @@
 // Upgrades a cluster of real processes from the previous release and takes it back, while clients
 // write, compact and consume. The tests are the steps of one story, and take minutes because merging
-// waits that long. The cluster begins as one that was held at feature level 4.
+// waits that long. The cluster begins as one that was held at feature level 5.
 
 import { readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import path from "node:path";
@@ -13,7 +13,7 @@ import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.
 import { releasedMain } from "./releases.ts";
 
 const RELEASED = releasedMain() ?? "";
-const HELD = [RELEASED, "agent", "--feature-level=4"];
+const HELD = [RELEASED, "agent", "--feature-level=5"];
 const OLD = [RELEASED, "agent"];
 const NEW = [mainFile, "agent"];
 const MINUTE = 60_000;
@@ -167,7 +167,7 @@ async function expectEverythingOn(member: Member): Promise<void> {
 }
 
 describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, () => {
-  test("begins with a cluster that is held at level 4", async () => {
+  test("begins with a cluster that is held at level 5", async () => {
     for (const member of members) member.start(HELD);
     await members[0].lead();
     for (const topic of TOPICS) await client.createTopic(topic);
@@ -177,28 +177,28 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
     // It ends when the client is closed. An earlier end leaves records unconsumed.
     consume().catch(() => undefined);
     await expectProgress();
-    expect(await levels()).toEqual([4, 4, 4]);
+    expect(await levels()).toEqual([5, 5, 5]);
   });
 
   test("refuses members that hold the level back, and names the way on", async () => {
     await members[0].stop();
     await members[0]
       .start(NEW)
-      .says(/accepts only 4: upgrade it, or remove its setting feature-level/);
+      .says(/accepts only 5: upgrade it, or remove its setting feature-level/);
     await expectProgress();
     expect((await members[0].status())?.leader).toBeFalsy();
     await members[0].restart(HELD);
   });
 
-  test("follows at level 4 once the flag is removed, and leads at level 5", async () => {
+  test("follows at level 5 once the flag is removed, and leads at level 6", async () => {
     for (const member of members) await member.restart(OLD);
     await members[0].stop("SIGKILL");
     members[0].start(NEW);
     const { commitIndex = 0 } = (await members[2].status()) ?? {};
     await until(async () => ((await members[0].status())?.commitIndex ?? 0) > commitIndex, MINUTE);
-    expect(await levels()).toEqual([4, 4, 4]);
+    expect(await levels()).toEqual([5, 5, 5]);
     await members[0].lead();
-    await until(async () => (await levels()).every((level) => level === 5), MINUTE);
+    await until(async () => (await levels()).every((level) => level === 6), MINUTE);
     await members[1].lead();
     await expectProgress();
   });
@@ -207,13 +207,13 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
     ["a new member under an old leader", NEW, members[1], new Member(3)],
     ["an old member under a new leader", OLD, members[0], new Member(4)],
     ["a new member under a new leader", NEW, members[0], new Member(5)],
-  ])("meanwhile adds %s, which can lead at level 5", async (_, program, leader, added) => {
+  ])("meanwhile adds %s, which can lead at level 6", async (_, program, leader, added) => {
     await leader.lead();
     added.start(program);
     expect(await admin("add", added.name, added.address)).toMatchObject({ code: 0 });
     await added.lead();
     await expectProgress();
-    expect([...(await levels()), (await added.status())?.featureLevel]).toEqual([5, 5, 5, 5]);
+    expect([...(await levels()), (await added.status())?.featureLevel]).toEqual([6, 6, 6, 6]);
     await leader.lead();
     expect(await admin("remove", added.name, "--yes")).toMatchObject({ code: 0 });
     await added.stop();

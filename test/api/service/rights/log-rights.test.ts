@@ -21,7 +21,6 @@ import {
   validateNewRule,
 } from "../../../../src/api/service/rights/validation.ts";
 import { Slices } from "../../../../src/api/service/slices.ts";
-import { listAccess } from "../../../../src/client/access.ts";
 import {
   type Instant,
   type LogIndex,
@@ -338,10 +337,6 @@ test("users and rules are listed in pages of whole subjects, or for some subject
   expect(pages.flatMap(({ rules }) => rules)).toEqual(lease.views?.committed.all().rules);
   const { rules } = await list("", ["u7", "nobody"]);
   expect(rules.map(({ name }) => name)).toEqual(["t1507", "t7"]);
-  // A node of 0.7 answers with all.
-  const all = { ...(await rights.list(overTls("root"))), next: "" };
-  const old = { call: async () => all as never };
-  expect((await listAccess(old, ["u7"], undefined)).rules).toEqual(rules);
 });
 
 test("a checkpoint encodes the users and rules again only after they have changed", async () => {

@@ -121,18 +121,15 @@ class Member {
     });
   }
 
-  /** Asks a peer for each gap, as a node does. A peer of 0.7 knows no `only`. */
-  askOf(peer: Member, { isOld = false, commitIndex = this.copy.end } = {}): void {
+  /** Asks a peer for each gap, as a node does. */
+  askOf(peer: Member, { commitIndex = this.copy.end } = {}): void {
     const { copy } = this;
     for (const range of copy.log.wantedGaps) {
       const target = { kind: "repair", range, commitIndex } as const;
       let answer = copy.ask({ kind: "begin-frames", target, summary: peer.copy.log.summary });
       while (answer.kind === "frames" && answer.wanted !== null) {
         const { after, last } = answer.wanted;
-        const read = peer.copy.read(
-          { kind: "kept", after, only: isOld ? undefined : range.only },
-          last,
-        );
+        const read = peer.copy.read({ kind: "kept", after, only: range.only }, last);
         if (read?.through === undefined) break;
         answer = copy.ask({ kind: "frames", after, through: read.through, entries: read.entries });
       }
@@ -293,14 +290,6 @@ test("a pinned log fills a hole, but copies no file until the pin is gone", () =
   a.run({ kind: "pin", from: null });
   a.run({ kind: "mend-archive" });
   a.expectWhole();
-});
-
-test("a peer that sends the frames of all partitions fills a hole, too", () => {
-  const [a, b] = clusterOf("old").members;
-  const before = a.checksums;
-  a.erase(packsOf(a).slice(0, 2));
-  a.askOf(b, { isOld: true });
-  expect([a.gaps, a.checksums]).toEqual([[], before]);
 });
 
 test("a file that is cut short gets its end from members whose files have holes", () => {

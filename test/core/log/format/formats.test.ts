@@ -44,7 +44,7 @@ const slot = (
 ): HardStateSlot => ({
   hardState: hardStateOf(term, votedFor),
   founding: null,
-  featureLevel: 5,
+  featureLevel: 6,
   sequence,
   truncateFrom: null,
   durableIndex: 41 as LogIndex,

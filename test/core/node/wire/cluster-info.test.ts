@@ -71,9 +71,9 @@ describe("everything is exchanged between", () => {
   });
 });
 
-test("a node that accepts less than level 5 is refused even by an old log, with the way on", () => {
-  const held = { ...ours, levels: { committed: 4, accepted: 4 } };
-  const upgraded = { ...ours, levels: { committed: 4, accepted: 5 } };
+test("a node that accepts less than level 6 is refused even by an old log, with the way on", () => {
+  const held = { ...ours, levels: { committed: 5, accepted: 5 } };
+  const upgraded = { ...ours, levels: { committed: 5, accepted: 6 } };
   expect(clusterMismatch(upgraded, held)).toContain("upgrade it, or remove its setting");
   expect(clusterMismatch(upgraded, upgraded)).toBeNull();
 });

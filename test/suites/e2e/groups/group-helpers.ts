@@ -138,17 +138,8 @@ class Shop {
     this.isRepaired = true;
     await this.client.retryDeadLetter(this.dead, { offset: 1 });
     await this.client.discardDeadLetter(this.dead, { offset: 3 });
-    await this.processReplays();
-    this.isRepaired = false;
-  }
-
-  /** A worker of 0.7 does not create the topic of replays, so running workers find it only within a minute. */
-  async processReplays(): Promise<void> {
-    if (this.#other.constructor !== this.client.constructor) {
-      await this.stop();
-      await this.start();
-    }
     await this.process();
+    this.isRepaired = false;
   }
 
   async start(): Promise<void> {
@@ -286,7 +277,7 @@ export function testGroupHelpers(connectOther: typeof connect): void {
     );
     shop.isRepaired = true;
     await shop.client.replayDeadLetters(shop.dead);
-    await shop.processReplays();
+    await shop.process();
     await shop.stop();
     const once = new Set([
       ..."good flaky0 flaky1 flaky2 flaky3 bad1 bad4 bad5".split(" "),

@@ -3,7 +3,6 @@
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import type { TopicRecord } from "../../../../src/client/client.ts";
 import { startCluster, type TestCluster } from "../../../../src/exports/testing.ts";
 import {
@@ -11,10 +10,9 @@ import {
   predictSettings,
   predictTrim,
 } from "../../../../src/terminal/effects/deletions.ts";
-import { cairn, mainFile, Running, start, useFolder, useProgram } from "../program.ts";
+import { cairn, mainFile, Running, start, useProgram } from "../program.ts";
 
 useProgram();
-const cwd = useFolder();
 let cluster: TestCluster;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1, kafka: false });
@@ -307,15 +305,3 @@ test("the benchmarks leave no record and no topic", async () => {
   }
   expect(await cluster.client.listTopics()).toEqual(before);
 }, 120_000);
-
-test("an upgrade that is not finished needs --yes", async () => {
-  const [port] = await findFreePorts(1);
-  const own = `--node-name old --data-dir old --peers old=127.0.0.1:${port} --allow-everyone`;
-  await start(`agent ${own} --feature-level 5`.split(" "), { cwd }).says(/became-leader/);
-  expect(
-    await cairn(["upgrade", "finish", "--plaintext", "--addr", `127.0.0.1:${port}`]),
-  ).toMatchObject({
-    code: 64,
-    stderr: expect.stringContaining("no member can be downgraded"),
-  });
-});
