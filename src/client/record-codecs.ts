@@ -4,6 +4,7 @@
 import { isUtf8 } from "node:buffer";
 import { isThenable, keyBytes, oneOf, wrong } from "./arguments.ts";
 import { CairnError } from "./errors.ts";
+import { encodeJson } from "./json-values.ts";
 import { refuseUnknown } from "./options.ts";
 import type { LogRecord } from "./reads/reader.ts";
 
@@ -47,7 +48,7 @@ interface Issue {
 
 /** The second argument of `client.topic`. */
 export interface TypedTopicOptions<Value, Input = Value, Key = string> {
-  /** How values become bytes. Default "json". */
+  /** How values become bytes. Default "json", which refuses what JSON would lose, such as a `Map` or `NaN`. */
   readonly codec?: "json" | "text" | AsyncCodec<Input>;
   /**
    * Checks each value before it is appended and after it is read. Readers get its output. Default:
@@ -69,13 +70,7 @@ export interface DecodedRecord {
 }
 
 const CODECS: Readonly<Record<"json" | "text", AsyncCodec<unknown>>> = {
-  json: {
-    encode: (value) => {
-      if (!ArrayBuffer.isView(value)) return JSON.stringify(value);
-      throw new Error("expected a value for JSON, got bytes: append them without a codec");
-    },
-    decode: (bytes) => JSON.parse(bytes.toString()),
-  },
+  json: { encode: encodeJson, decode: (bytes) => JSON.parse(bytes.toString()) },
   text: { encode: (value) => value as string, decode: (bytes) => bytes.toString() },
 };
 

@@ -222,6 +222,36 @@ test("a typed record that is appended again keeps its time, and the headers that
   await expect(to.append([read.raw])).rejects.toThrow("got bytes");
 });
 
+test("the codec json refuses what it cannot give back, wherever it is in the value", async () => {
+  await client.createTopic("lossy");
+  const topic = client.topic<unknown>("lossy", { codec: "json" });
+  const refusals = {
+    "value is NaN": Number.NaN,
+    "value is a Map": new Map([["a", 1]]),
+    "value is an invalid Date": new Date(Number.NaN),
+    "value is a function": () => 1,
+    "value.tags is a Set": { tags: new Set() },
+    "value.items.1.price is Infinity": { items: [{}, { price: 1 / 0 }] },
+    "value.0 is undefined": [undefined],
+    "value.cause is an Error": { cause: new Error("lost") },
+    "value.scan is bytes": { scan: new ArrayBuffer(2) },
+    "value.ids is an iterable": { ids: [1].values() },
+  };
+  for (const [what, value] of Object.entries(refusals))
+    await expect(topic.append([{ value }])).rejects.toMatchObject({
+      code: "malformed",
+      message: expect.stringContaining(what),
+    });
+  class Order {
+    at = new Date(0);
+    note = undefined;
+    total = () => 0;
+  }
+  await topic.append([{ value: new Order() }]);
+  const stored = await all(topic.read());
+  expect(stored.map(({ value }) => value)).toEqual([{ at: "1970-01-01T00:00:00.000Z" }]);
+});
+
 test("an unknown option or field of a record is refused, and nothing is stored", async () => {
   await client.createTopic("a");
   const end = await client.checkTail();
