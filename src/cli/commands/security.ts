@@ -115,12 +115,9 @@ export function addAccess(root: Command): void {
   add("enable", "Keep users and rules in the log. The files stay in force.", "enable").action(
     async (flags) => (await loadAccess()).runAct("enable", flags),
   );
-  add(
-    "add-user <NAME>",
-    "Add a user, or change the password. It is read from standard input.",
-    "add-user shop",
-  )
+  add("add-user <NAME>", "Add a user. The password is read from standard input.", "add-user shop")
     .option("--generate", "print a random password instead of reading one")
+    .option("--replace", "change the password if the user exists")
     .option("--like <OLD>", "also copy the rules that the log has for OLD")
     .action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
   add(
@@ -235,11 +232,9 @@ export function addUsers(root: Command): void {
       .description(description)
       .option("--file <FILE>", "the file of users", "users.txt")
       .notes(`Example:\n  cairn users ${usage.replace("<NAME>", "ann")} --file users.txt`);
-  command(
-    "add <NAME>",
-    "add a user, or change the password",
-    "Set a user's password, which is read from standard input.",
-  ).action(async (name, flags) => (await load()).runUsersAdd(name, flags));
+  command("add <NAME>", "add a user", "Add a user. The password is read from standard input.")
+    .option("--replace", "change the password if the user exists")
+    .action(async (name, flags) => (await load()).runUsersAdd(name, flags));
   command(
     "remove <NAME>",
     "remove a user",

@@ -21,6 +21,7 @@ import { printNote, printResult } from "../../terminal/terminal.ts";
 import { withLeader } from "../connect.ts";
 import { hintOf, type OutputFlags } from "../hints.ts";
 import { mayDependOn, type RuleFlags, rulesOf } from "./rule-flags.ts";
+import { describeTakenName } from "./taken-name.ts";
 
 const SUSPENDED =
   "warning: since a restore, only the denials count; check `cairn access list`, then run `cairn access resume`";
@@ -49,16 +50,20 @@ export async function runAct(act: "enable" | "resume", flags: OutputFlags): Prom
   await printResult(flags, { mode }, `users and rules in the log are ${mode}`);
 }
 
-export async function runAddUser(
-  name: string,
-  flags: OutputFlags & { readonly like?: string; readonly generate?: boolean },
-): Promise<void> {
+interface AddUserFlags extends OutputFlags {
+  readonly like?: string;
+  readonly generate?: boolean;
+  readonly replace?: boolean;
+}
+
+export async function runAddUser(name: string, flags: AddUserFlags): Promise<void> {
   const { like } = flags;
   if (like === name) throw new CommandError("--like: expected another user", EXIT.usage);
   const generated = flags.generate === true ? randomBytes(24).toString("hex") : null;
   const setUsers = [{ name, password: generated ?? (await readSecret("password")) }];
   let addRules: AccessRule[] = [];
   const { users, fileUsers } = await change(flags, [name, like ?? name], (before) => {
+    if (before.users.includes(name) && flags.replace !== true) throw describeTakenName(name);
     if (like !== undefined) addRules = copyRules(before, like, name);
     return { setUsers, addRules };
   });

@@ -10,13 +10,15 @@ import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readSecret } from "../../terminal/secret-input.ts";
 import { Output, printNote } from "../../terminal/terminal.ts";
 import { exactPattern, keepOutOfGit } from "./git-ignore.ts";
+import { describeTakenName } from "./taken-name.ts";
 
 export interface UsersFlags {
   readonly file: string;
   readonly json?: boolean;
+  readonly replace?: boolean;
 }
 
-export async function runUsersAdd(name: string, { file }: UsersFlags): Promise<void> {
+export async function runUsersAdd(name: string, { file, replace }: UsersFlags): Promise<void> {
   if (!USER_NAME.test(name))
     throw new CommandError("a user's name has 1 to 255 letters, digits or _@.:/+=-", EXIT.usage);
   if (name.startsWith(ROLE_PREFIX))
@@ -26,6 +28,7 @@ export async function runUsersAdd(name: string, { file }: UsersFlags): Promise<v
     );
   const credentials = await credentialsOf(await readSecret("password"));
   const users = new Map(existsSync(file) ? readUsers(file, "--file") : []);
+  if (users.has(name) && replace !== true) throw describeTakenName(name);
   const what = users.has(name) ? "changed the password of" : "added";
   await writeUsers(file, users.set(name, credentials));
   printNote(`${what} ${name} in ${file}; every agent needs this file as --kafka-users-file`);

@@ -196,7 +196,7 @@ export const AGENT_PROBLEMS = {
   ),
   "passwords-separate": warning(
     "users have two SCRAM credentials, and changing one through Kafka's API leaves the other valid",
-    "set each password again with `cairn access add-user NAME`; clients go on if it is the same",
+    "set each password again with `cairn access add-user NAME --replace`; clients go on if it is the same",
   ),
   "no-backup": warning(
     "no member knows of a backup",

@@ -85,6 +85,10 @@ function kafkaAt(nth: number): RawClient {
 describe("users and rules in the log", { timeout: 180_000 }, () => {
   beforeAll(async () => {
     await run("users add filed");
+    expect((await cairn(["users", "add", "filed"], { cwd, input: "other" })).stderr).toContain(
+      "--replace",
+    );
+    await run("users add filed --replace");
     for (const nth of addresses.keys()) startAgent(nth);
     for (const agent of agents) await agent.says(/"feature-level-raised"/);
   }, 120_000);
@@ -259,7 +263,13 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     await using admin = clientOf();
     await until(async () => (await admin.listAccess()).fileUsers.length === 0, 60_000);
     await handles("in the log");
-    await access("add-user filed");
+    expect(await ask("access add-user filed --generate")).toMatchObject({
+      code: 1,
+      stdout: "",
+      stderr: expect.stringContaining("exists, and keeps its password"),
+    });
+    await handles("after the refusal");
+    await access("add-user filed --replace");
     const { code, stderr } = await ask(
       "access revoke filed --worker --topic orders --group retired",
     );
@@ -283,15 +293,15 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
   test("--like copies grants and denials, may be repeated, and mixes no rights", async () => {
     await access("deny filed --operation read --operation write --topic wages");
     await access("add-user next --like filed");
-    expect((await access("add-user next --like filed")).trim().split("\n").slice(1).sort()).toEqual(
-      [
-        "allow next read group/kept",
-        "allow next read topic/orders",
-        "deny next read topic/wages",
-        "deny next write topic/wages",
-      ],
-    );
-    expect((await ask("access add-user shop --like filed")).stderr).toContain(
+    expect(
+      (await access("add-user next --like filed --replace")).trim().split("\n").slice(1).sort(),
+    ).toEqual([
+      "allow next read group/kept",
+      "allow next read topic/orders",
+      "deny next read topic/wages",
+      "deny next write topic/wages",
+    ]);
+    expect((await ask("access add-user shop --like filed --replace")).stderr).toContain(
       "rules that filed lacks",
     );
     expect(await finalAt(0, "next")).toBe(200);
