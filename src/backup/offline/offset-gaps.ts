@@ -18,7 +18,7 @@ import {
 } from "../../core/base/ids.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import type { Draft, LogPoint, PartitionSpan } from "../../core/entries/entry.ts";
-import { markerDraft } from "../../core/entries/transaction-marker.ts";
+import { computeGapProducerId, markerDraft } from "../../core/entries/transaction-marker.ts";
 import type { TransactionChange } from "../../core/entries/transactions.ts";
 import type { State } from "../../core/state/state.ts";
 import { TRANSACTION_PARTITIONS_MAX } from "../../core/state/transactions/transactions.ts";
@@ -134,8 +134,7 @@ function draftTransaction(
   timestamp: WallMs,
 ): Draft[] {
   const id = TRANSACTIONAL_ID;
-  // Each restore has another term, and so another producer.
-  const by = { producerId: Number.MAX_SAFE_INTEGER - term, epoch: 0 };
+  const by = { producerId: computeGapProducerId(term), epoch: 0 };
   const draft = (change: TransactionChange): Draft =>
     controlDraft({ kind: "transaction", change }, timestamp);
   const decided = [

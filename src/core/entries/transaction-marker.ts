@@ -7,8 +7,8 @@
 
 import { concat } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
-import { type Draft, FRAME_HEADER_BYTES, KAFKA_CODEC } from "./entry.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../base/ids.ts";
+import { type Draft, type Entry, FRAME_HEADER_BYTES, KAFKA_CODEC } from "./entry.ts";
 import { encodeKafkaBody } from "./kafka-batch.ts";
 import type { Outcome, ProducerEpoch } from "./transactions.ts";
 
@@ -17,6 +17,16 @@ export interface Marker extends ProducerEpoch {
   readonly outcome: Outcome;
   /** The entry that decided the outcome. The frame has it in place of a sequence. */
   readonly index: LogIndex;
+}
+
+/** The producer of the markers that a restore writes in this term. Each restore has another term. */
+export function computeGapProducerId(term: Term): number {
+  return Number.MAX_SAFE_INTEGER - term;
+}
+
+/** Whether a restore wrote this entry for a gap. */
+export function isGapMarker({ transaction, producerId, term }: Entry): boolean {
+  return transaction === "commit" && producerId >= computeGapProducerId(term);
 }
 
 /** The body of the control batch. It is short-lived (slab.ts). */

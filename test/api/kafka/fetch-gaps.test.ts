@@ -32,6 +32,19 @@ test.each([
     { offset: 3, count: 0, lastOffsetDelta: 1 },
   ],
 ])("a fetch from %s", async (_, fetchOffset, expected) => {
+  const batch = await fetchBatch(fetchOffset, 12);
+  expect({
+    offset: batch.readUInt32BE(4),
+    ...readKafkaHead(batch.subarray(KAFKA_PREFIX_BYTES)),
+  }).toMatchObject(expected);
+});
+
+// kafka-go would go back to offset 1.
+test("a fetch of version 10 gets no empty batch at the end", async () => {
+  expect(await fetchBatch(3, 10)).toHaveLength(0);
+});
+
+async function fetchBatch(fetchOffset: number, version: number): Promise<Buffer> {
   const { service } = await servers.start("n1");
   const client = servers.client();
   await client.createTopic("keys", { settings: { cleanup: "compact" } });
@@ -57,7 +70,7 @@ test.each([
     clock,
     reads,
     responses: new Responses(service.node.memory, "kafka", () => undefined),
-    version: 12,
+    version,
     caller: new Caller("root"),
     packing: REAL_PACKING,
   } as Call;
@@ -65,9 +78,5 @@ test.each([
     request as never,
     call,
   )) as ResponseOf<typeof Fetch>;
-  const batch = Buffer.concat(responses?.[0]?.partitions?.[0]?.records as Uint8Array[]);
-  expect({
-    offset: batch.readUInt32BE(4),
-    ...readKafkaHead(batch.subarray(KAFKA_PREFIX_BYTES)),
-  }).toMatchObject(expected);
-});
+  return Buffer.concat(responses?.[0]?.partitions?.[0]?.records as Uint8Array[]);
+}

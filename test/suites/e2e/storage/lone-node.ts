@@ -1,4 +1,4 @@
-// One real agent with a Kafka listener that is backed up, lost and restored at the same addresses.
+// One real agent with a Kafka listener and REST that is backed up, lost and restored at the same addresses.
 
 import { expect, onTestFinished } from "vitest";
 import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
@@ -8,20 +8,23 @@ import { cairn, type Running, start } from "../program.ts";
 export class LoneNode {
   readonly address: string;
   readonly broker: string;
+  /** The URL of its REST port. */
+  readonly rest: string;
   /** Connects anew after each start. */
   client!: CairnClient;
   readonly #cwd: string;
   #agent!: Running;
 
-  private constructor(cwd: string, [rpc, kafka]: readonly number[]) {
+  private constructor(cwd: string, [rpc, kafka, rest]: readonly number[]) {
     this.#cwd = cwd;
     this.address = `127.0.0.1:${rpc}`;
     this.broker = `127.0.0.1:${kafka}`;
+    this.rest = `http://127.0.0.1:${rest}`;
   }
 
   /** Its directories and backups are named relative to `cwd`. */
   static async start(cwd: string, directory: string): Promise<LoneNode> {
-    const node = new LoneNode(cwd, await findFreePorts(2));
+    const node = new LoneNode(cwd, await findFreePorts(3));
     await node.start(directory);
     onTestFinished(() => node.kill());
     return node;
@@ -30,7 +33,7 @@ export class LoneNode {
   async start(directory: string): Promise<void> {
     const flags = `agent --node-name n1 --data-dir ${directory} --peers n1=${this.address} --allow-everyone
       --bootstrap-wait-ms 0 --kafka-listeners PLAINTEXT://${this.broker}
-      --kafka-advertised-listeners PLAINTEXT://${this.broker}`;
+      --kafka-advertised-listeners PLAINTEXT://${this.broker} --rest-addr ${new URL(this.rest).host}`;
     this.#agent = start(flags.split(/\s+/), { cwd: this.#cwd });
     await this.#agent.says(/became-leader/);
     this.client = connect({ addresses: [this.address] });

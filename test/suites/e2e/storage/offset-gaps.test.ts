@@ -1,8 +1,10 @@
 // However a cluster is restored, no offset of a named partition is given twice, and nothing counts the gap as work.
 
 import { expect, onTestFinished, test } from "vitest";
+import { Fetch } from "../../../../src/api/kafka/protocol/record-apis.ts";
 import { connect } from "../../../../src/client/client.ts";
 import type { CairnError } from "../../../../src/client/errors.ts";
+import { RawClient } from "../../../api/kafka/raw-client.ts";
 import { useFolder, useProgram } from "../program.ts";
 import { LoneNode, numbered } from "./lone-node.ts";
 
@@ -116,3 +118,30 @@ test("groups keep their place, no gap stays as their lag, and a producer learns 
   await Promise.all(working);
   expect(values).toEqual(numbered("saved", 10).slice(4));
 }, 120_000);
+
+// kafka-go and kafka-python 2.0 would deliver them as records.
+test("a Fetch below version 11 gets no markers of gaps, however wide and old they are", async () => {
+  const node = await LoneNode.start(cwd, "plain");
+  await node.client.createTopic("t");
+  for (const gap of [1, 5e9]) {
+    await node.append("t", "saved", 1);
+    await node.ask(`backup --to before-${gap}`);
+    await node.restore(`before-${gap}`, `after-${gap}`, "--offset-gap", `${gap}`);
+  }
+  const kafka = new RawClient(node.broker);
+  onTestFinished(() => kafka.close());
+  /** The first offset of each batch. */
+  const fetchBatches = async (fetchOffset: number, version: number) => {
+    const topics = [{ topic: "t", partitions: [{ fetchOffset, partitionMaxBytes: 1e6 }] }];
+    const { responses } = await kafka.send(Fetch, { maxBytes: 1e6, topics }, version);
+    const bytes = Buffer.from(responses[0]?.partitions[0]?.records as Uint8Array);
+    const offsets: number[] = [];
+    for (let at = 0; at < bytes.length; at += 12 + bytes.readInt32BE(at + 8))
+      offsets.push(Number(bytes.readBigInt64BE(at)));
+    return offsets;
+  };
+  expect(await fetchBatches(0, 11)).toHaveLength(6);
+  expect([await fetchBatches(0, 4), await fetchBatches(3, 10)]).toEqual([[0, 2], []]);
+  const offset = await node.append("t", "new", 1);
+  expect(await fetchBatches(3, 10)).toEqual([offset]);
+});

@@ -9,7 +9,9 @@ useProgram();
 const cwd = useFolder();
 const PATIENCE = { timeout: 60_000 };
 
-test.for(["kafkajs", "kcat", "platformatic", "python", "java", "franz"])(
+const PYTHON = ["python", "kafka-python", "kafka-python-2.0", "aiokafka"];
+
+test.for(["kafkajs", "kcat", "platformatic", "java", "franz", "sarama", "kafka-go", ...PYTHON])(
   "%s reads across the gap of a restore",
   { timeout: 300_000 },
   async (name, { skip }) => {
@@ -18,7 +20,7 @@ test.for(["kafkajs", "kcat", "platformatic", "python", "java", "franz"])(
     const consume = (mode: string, topic: string, ...rest: string[]) => {
       const running = new Running(program, [mode, node.broker, topic, ...rest], { openInput: "" });
       onTestFinished(() => void running.child.kill());
-      return () => [...running.output.matchAll(/^0,\d+,\d+,([\w-]+),/gm)].map(([, key]) => key);
+      return () => [...running.output.matchAll(/^0,\d+,\d+,([^,]*),/gm)].map(([, key]) => key);
     };
     // A driver's group has the name of its topic.
     const topics = ["whole", "ahead", "behind", "done"];

@@ -21,7 +21,7 @@ import {
   kafkaPrefix,
 } from "../../../../core/entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
-import { encodeMarker } from "../../../../core/entries/transaction-marker.ts";
+import { encodeMarker, isGapMarker } from "../../../../core/entries/transaction-marker.ts";
 import type {
   Answer,
   FetchPart,
@@ -69,6 +69,10 @@ interface Reading {
   bytesLeft: number;
   readonly records: Uint8Array[];
   readonly isolation: "stable" | "uncommitted";
+  /** Whether its client can be moved over offsets without records. See GAPS_SINCE. */
+  readonly passesGaps: boolean;
+  /** Whether the marker of a restore was left out. */
+  hasSkippedMarker: boolean;
 }
 
 /** A batch that is already encoded in Kafka's format, but is not the body of a log entry. */
@@ -80,6 +84,12 @@ interface EncodedBatch {
 }
 
 const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
+/**
+ * Earlier versions of Fetch wait before a gap until a record follows it. kafka-go and kafka-python 2.0
+ * use them, and give a marker to the program as a record. After an empty batch, kafka-go goes back to
+ * offset 1. Kafka sends neither at the end of a topic without transactions.
+ */
+const GAPS_SINCE = 11;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 /** Shorter batches are copied together, which costs less than two views for each. */
 const SHORT_BATCH_BYTES = 2048;
@@ -116,6 +126,8 @@ async function fetchRecords(
         bytesLeft: partitionMaxBytes,
         records: [],
         isolation: request.isolationLevel === READ_COMMITTED ? "stable" : "uncommitted",
+        passesGaps: call.version >= GAPS_SINCE,
+        hasSkippedMarker: false,
       };
       all.push(reading);
       return reading;
@@ -385,7 +397,8 @@ class LongPoll {
       entry.isCompacted === true && offset < reading.next
         ? recordsIn(entry, packing)?.at(-1)
         : undefined;
-    if (last === undefined || offset + last.offsetDelta >= reading.next) {
+    if (!reading.passesGaps && isGapMarker(entry)) reading.hasSkippedMarker = true;
+    else if (last === undefined || offset + last.offsetDelta >= reading.next) {
       if (this.#bytes >= this.#bytesMax) return false;
       const isUnpacked = entry.codec !== 0 && entry.codec !== KAFKA_CODEC;
       const left = Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes);
@@ -543,7 +556,9 @@ function responseOf(reading: Reading) {
   const partitionIndex = topic.partition;
   if (redirect !== null) return redirected(partitionIndex, redirect);
   if (typeof found === "number") return failed(partitionIndex, found);
-  if (records.length === 0 && next > fetchOffset) {
+  // Before the end, a client that stayed could search the same long gap again and again.
+  const mayMove = reading.passesGaps || (hasUnread(reading) && !reading.hasSkippedMarker);
+  if (records.length === 0 && next > fetchOffset && mayMove) {
     // An empty batch moves the consumer over the gap, so that its position reaches the end.
     // Without an epoch, the consumer would not check that position after a restore.
     const body = encodeKafkaBody([], -1, {

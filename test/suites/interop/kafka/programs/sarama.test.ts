@@ -1,4 +1,4 @@
-// Where Sarama 1.45 differs from the other clients.
+// Where Sarama differs from the other clients.
 
 import { execFile, spawn } from "node:child_process";
 import { promisify } from "node:util";
@@ -11,8 +11,8 @@ import { requireDriver, useCluster } from "../cluster.ts";
 
 const cluster = await useCluster();
 
-// It sends no name, and the same version of Produce as kafkajs. Its retry may have other headers,
-// which must not make it a new batch.
+// Sarama 1.45 sends no name, and the same version of Produce as kafkajs. Its retry may have other
+// headers, which must not make it a new batch.
 test.for([
   ["sarama", "", "2 requests, offset 0\n"],
   ["billing", "", "2 requests, offset 0\n"],
@@ -23,7 +23,7 @@ test.for([
   "a changed retry is not stored again: client id %j, transactional id %j",
   { timeout: 600_000 },
   async ([clientId, transactionalId, expected], { skip }) => {
-    const program = requireDriver("sarama", skip);
+    const program = requireDriver("sarama-1.45", skip);
     const topic = `${clientId}-${transactionalId}`;
     await cluster.createTopic(topic, 1);
     const { stdout } = await promisify(execFile)(program, [
@@ -67,5 +67,6 @@ test("a group that is behind gets the current values of a compacted topic", {
   onTestFinished(() => void group.kill());
   let printed = "";
   group.stdout.on("data", (chunk) => (printed += chunk));
-  await expect.poll(() => printed.split("\n", 50), { timeout: 60_000 }).toEqual(values.slice(-50));
+  const read = () => printed.split("\n", 50).map((line) => line.split(",")[4]);
+  await expect.poll(read, { timeout: 60_000 }).toEqual(values.slice(-50));
 });

@@ -1,55 +1,16 @@
-// Sends one message with Sarama's default protocol version, and loses the response. An interceptor
-// gives the retry another header. Arguments: BROKERS TOPIC CLIENT-ID TRANSACTIONAL-ID.
-// With the arguments "read" BROKERS TOPIC, it prints the committed records of partition 0 instead.
-// With "group" BROKERS TOPIC, it prints the values that the group of the topic's name gets by default.
+// The modes "read" and "group" of ../README.md, with Sarama. A group has the default settings.
 package main
 
 import (
 	"context"
 	"fmt"
-	"io"
 	"log"
-	"net"
 	"os"
+	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/IBM/sarama"
 )
-
-var produceCount, interceptCount atomic.Int32
-
-// A connection that breaks when the response to the first Produce request arrives.
-type connection struct {
-	net.Conn
-	breaks atomic.Bool
-}
-
-func (c *connection) Write(request []byte) (int, error) {
-	isProduce := request[4] == 0 && request[5] == 0
-	c.breaks.Store(isProduce && produceCount.Add(1) == 1)
-	return c.Conn.Write(request)
-}
-
-func (c *connection) Read(buffer []byte) (int, error) {
-	count, err := c.Conn.Read(buffer)
-	if c.breaks.Load() {
-		return 0, io.EOF
-	}
-	return count, err
-}
-
-type hooks struct{}
-
-func (hooks) Dial(network, address string) (net.Conn, error) {
-	inner, err := net.Dial(network, address)
-	return &connection{Conn: inner}, err
-}
-
-func (hooks) OnSend(message *sarama.ProducerMessage) {
-	attempt := fmt.Sprint(interceptCount.Add(1))
-	message.Headers = []sarama.RecordHeader{{Key: []byte("attempt"), Value: []byte(attempt)}}
-}
 
 func must(err error) {
 	if err != nil {
@@ -57,15 +18,21 @@ func must(err error) {
 	}
 }
 
-func readCommitted(brokers []string, topic string) {
+func show(message *sarama.ConsumerMessage) {
+	fmt.Printf("%d,%d,%d,%s,%s\n", message.Partition, message.Offset, message.Timestamp.UnixMilli(), message.Key, message.Value)
+}
+
+func readCommitted(brokers []string, topic string, start string) {
+	offset, err := strconv.ParseInt(start, 10, 64)
+	must(err)
 	config := sarama.NewConfig()
 	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	consumer, err := sarama.NewConsumer(brokers, config)
 	must(err)
-	partition, err := consumer.ConsumePartition(topic, 0, 0)
+	partition, err := consumer.ConsumePartition(topic, 0, offset)
 	must(err)
 	for message := range partition.Messages() {
-		fmt.Printf("0,%d,%d\n", message.Offset, message.Timestamp.UnixMilli())
+		show(message)
 	}
 }
 
@@ -74,44 +41,21 @@ type printer struct{}
 func (printer) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (printer) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
-func (printer) ConsumeClaim(_ sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+func (printer) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for message := range claim.Messages() {
-		fmt.Printf("%s\n", message.Value)
+		show(message)
+		session.MarkMessage(message, "")
 	}
 	return nil
 }
 
 func main() {
-	if os.Args[1] == "group" {
-		group, err := sarama.NewConsumerGroup(strings.Split(os.Args[2], ","), os.Args[3], sarama.NewConfig())
-		must(err)
-		must(group.Consume(context.Background(), []string{os.Args[3]}, printer{}))
-		return
-	}
+	brokers, topic := strings.Split(os.Args[2], ","), os.Args[3]
 	if os.Args[1] == "read" {
-		readCommitted(strings.Split(os.Args[2], ","), os.Args[3])
+		readCommitted(brokers, topic, os.Args[5])
 		return
 	}
-	config := sarama.NewConfig()
-	config.ClientID = os.Args[3]
-	config.Net.MaxOpenRequests = 1
-	config.Net.Proxy.Enable = true
-	config.Net.Proxy.Dialer = hooks{}
-	config.Producer.Idempotent = true
-	config.Producer.RequiredAcks = sarama.WaitForAll
-	config.Producer.Return.Successes = true
-	config.Producer.Interceptors = []sarama.ProducerInterceptor{hooks{}}
-	config.Producer.Transaction.ID = os.Args[4]
-	producer, err := sarama.NewSyncProducer(strings.Split(os.Args[1], ","), config)
+	group, err := sarama.NewConsumerGroup(brokers, topic, sarama.NewConfig())
 	must(err)
-	if producer.IsTransactional() {
-		must(producer.BeginTxn())
-	}
-	_, offset, err := producer.SendMessage(&sarama.ProducerMessage{Topic: os.Args[2], Value: sarama.StringEncoder("pay")})
-	fmt.Printf("%d requests, offset %d\n", produceCount.Load(), offset)
-	if producer.IsTransactional() {
-		fmt.Printf("committed: %t\n", producer.CommitTxn() == nil)
-	} else {
-		must(err)
-	}
+	must(group.Consume(context.Background(), []string{topic}, printer{}))
 }

@@ -1,0 +1,25 @@
+"""The modes "read" and "group" of ../README.md, with kafka-python."""
+
+import select
+import sys
+
+from kafka import KafkaConsumer, TopicPartition
+
+mode, brokers, topic, _, start = sys.argv[1:]
+
+consumer = KafkaConsumer(
+    bootstrap_servers=brokers.split(","),
+    group_id=topic if mode == "group" else None,
+    auto_offset_reset="earliest",
+    auto_commit_interval_ms=200,
+)
+if mode == "group":
+    consumer.subscribe([topic])
+else:
+    consumer.assign([TopicPartition(topic, 0)])
+    consumer.seek(TopicPartition(topic, 0), int(start))
+while not select.select([sys.stdin], [], [], 0)[0]:
+    for records in consumer.poll(timeout_ms=100).values():
+        for record in records:
+            print(record.partition, record.offset, record.timestamp, record.key.decode(), record.value.decode(), sep=",")
+consumer.close()
