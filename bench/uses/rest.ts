@@ -51,7 +51,7 @@ export function besideEcho(
 
 function appending(calls: number, atOnce: number, records?: number, hasKeys = false) {
   return async (bed: Bed, server: Endpoints): Promise<Cost> => {
-    const url = `http://${server.rest}/topics/${await bed.createTopic()}/records`;
+    const url = `http://${server.rest}/topics/${await bed.createTopic()}/records?format=base64`;
     const body = formatBody(bed, records);
     const load = { calls: bed.scaled(calls), atOnce, records: records ?? 1 };
     return measure([server], load, (nth) =>

@@ -41,7 +41,10 @@ function posting(keepAlive: boolean, calls: number): Secured {
     const agent = new HttpsAgent({ keepAlive, ...(isGuarded ? { ca: node.pems.ca } : node.pems) });
     bed.atEnd(() => agent.destroy());
     const options = { agent, ...(isGuarded && { auth: `${USER}:${PASSWORD}` }) };
-    const [url, body] = [`https://${node.rest}/topics/${topic}/records`, formatBody(bed)];
+    const [url, body] = [
+      `https://${node.rest}/topics/${topic}/records?format=base64`,
+      formatBody(bed),
+    ];
     return measure([node], { calls: bed.scaled(calls) }, () => ask(url, body, options));
   };
 }

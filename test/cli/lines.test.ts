@@ -3,7 +3,8 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { around, headersOf, type Line, LineSplitter } from "../../src/cli/records/lines.ts";
+import { type Destination, formatterOf } from "../../src/cli/records/record-output.ts";
+import { headersOf, type Line, LineSplitter } from "../../src/terminal/notation/lines.ts";
 
 function split(chunks: readonly Uint8Array[], bytesMax = 1 << 20): Line[] {
   const splitter = new LineSplitter(bytesMax);
@@ -13,13 +14,13 @@ function split(chunks: readonly Uint8Array[], bytesMax = 1 << 20): Line[] {
 }
 
 /** What `cairn consume` writes for the records of these lines. */
-function join(lines: readonly Line[]): Buffer {
-  return Buffer.concat(
-    lines.flatMap((line) => {
-      const [before, after] = around(headersOf(line));
-      return [before, line.bytes, after];
-    }),
-  );
+function join(lines: readonly Line[], destination: Destination = "file"): Buffer {
+  const [format, pieces] = [formatterOf({}, destination), [] as Uint8Array[]];
+  for (const line of lines) {
+    const record = { value: line.bytes, headers: headersOf(line) };
+    format(record as never, { add: (piece) => pieces.push(piece) });
+  }
+  return Buffer.concat(pieces);
 }
 
 test("the splitter returns the original bytes, however they were cut into chunks", async () => {
@@ -28,7 +29,10 @@ test("the splitter returns the original bytes, however they were cut into chunks
   const chunk = fc.array(byte, { maxLength: 20 }).map((bytes) => Uint8Array.from(bytes));
   await fc.assert(
     fc.property(fc.array(chunk), (chunks) => {
-      expect(join(split(chunks))).toEqual(Buffer.concat(chunks));
+      const text = Buffer.concat(chunks);
+      const isOldMac = !text.includes(0x0a) && text.indexOf(0x0d) !== text.lastIndexOf(0x0d);
+      if (isOldMac) expect(() => split(chunks)).toThrow("end with carriage returns");
+      else expect(join(split(chunks))).toEqual(text);
     }),
   );
 });
@@ -64,10 +68,14 @@ test("only a last line without newline has a header", () => {
   expect(lines.map(headersOf).map((headers) => headers.length)).toEqual([0, 1]);
 });
 
-test("two texts in a row are read back as one after the other", () => {
-  const texts = ["one\ntwo", "three\n", "", "\n", "four"];
+test.each([
+  ["file", "\ufeff12\n34\r\n56\n\n78"],
+  ["stream", "12\n34\r\n56\n\n78\n"],
+  ["terminal", "12\n34\r\n56\n\n78\n"],
+] as const)("the records of several texts each end their line in a %s", (destination, expected) => {
+  const texts = ["\ufeff12", "\ufeff34\r\n56", "", "\n", "78"];
   const lines = texts.flatMap((text) => split([Buffer.from(text)]));
-  expect(join(lines).toString()).toBe(texts.join(""));
+  expect(join(lines, destination).toString()).toBe(expected);
 });
 
 test("the splitter refuses a line that is too long before it buffers it, and names it", () => {

@@ -3,18 +3,22 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { LineSplitter } from "../../src/cli/records/lines.ts";
 import { type InputFlags, parserOf } from "../../src/cli/records/record-input.ts";
-import { type FormatFlags, formatterOf } from "../../src/cli/records/record-output.ts";
+import {
+  type Destination,
+  type FormatFlags,
+  formatterOf,
+} from "../../src/cli/records/record-output.ts";
+import { LineSplitter } from "../../src/terminal/notation/lines.ts";
 
 const parsed = (flags: InputFlags, text: string) =>
   new LineSplitter(1e6).push(Buffer.from(text)).map(parserOf(flags));
 
-function written(flags: FormatFlags, records: unknown[]) {
+function written(flags: FormatFlags, records: unknown[], destination: Destination = "file") {
   const pieces: Uint8Array[] = [];
   for (const record of records) {
     const read = { offset: 7, timestampMs: 9, ...(record as object) };
-    formatterOf(flags)(read as never, { add: (piece) => pieces.push(piece) });
+    formatterOf(flags, destination)(read as never, { add: (piece) => pieces.push(piece) });
   }
   return Buffer.concat(pieces).toString();
 }
@@ -42,6 +46,8 @@ test.each([
   '{"value":"","time":"1"}',
   '{"value":"","time":"2027-02-31T12:00:00Z"}',
   '{"value":"","time":"2026-01-31T12:00:00"}',
+  '{"value":"","time":"2026-01-31 12:00:00"}',
+  '{"value":"","time":"2026-01-31 12:00:00+1"}',
   '{"value":"","partition":-1}',
   '{"value":"","headers":{"a":1}}',
   '{"value":"\\ud800"}',
@@ -50,6 +56,34 @@ test.each([
   '{"value":"","headers":[{"name":"a","value":"\\ud800"}]}',
 ])("%s is no record", (line) => {
   expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.any(String)]);
+});
+
+test.each([
+  "2026-01-31T12:00:00Z",
+  "2026-01-31 12:00:00Z",
+  "2026-01-31T13:00:00+0100",
+  "2026-01-31 13:00:00.000000+01",
+  "2026-01-31 06:30:00 -0530",
+  "2026-01-31 12:00:00 UTC",
+])("%s is a time", (time) => {
+  expect(parsed({ fromJson: true }, `${JSON.stringify({ value: "", time })}\n`)).toMatchObject([
+    { createdMs: Date.UTC(2026, 0, 31, 12) },
+  ]);
+});
+
+test("a terminal gets a record's control characters as text, in every form of output", () => {
+  const text = "a\u001b[2K\u009b\r\u202e";
+  const shown = "a\\u001b[2K\\u009b\\r\\u202e";
+  const bytes = Buffer.from(text);
+  const record = { key: bytes, value: bytes, headers: [{ name: text, value: bytes }] };
+  const atTerminal = (flags: FormatFlags) => written(flags, [record], "terminal");
+  expect(atTerminal({ keySeparator: "\\t" })).toBe(`${shown}\t${shown}\n`);
+  expect(atTerminal({ format: "\\x1b[1m%k %h %s" })).toBe(
+    `\u001b[1m${shown} ${shown}=${shown} ${shown}`,
+  );
+  expect(atTerminal({ json: true })).toMatch(/^[ -~]+\n$/);
+  expect(JSON.parse(atTerminal({ json: true }))).toMatchObject({ key: text, value: text });
+  expect(written({}, [record], "stream")).toBe(`${text}\n`);
 });
 
 test("JSON may have an object as its value, a map of headers, or the form of kcat -J", () => {
@@ -96,7 +130,7 @@ test("a format shows the key and headers of the flags", () => {
     "default/0@7 9 k a=1=2,b= v%\n",
   );
   for (const format of ["json", "%z", "%s%"])
-    expect(() => formatterOf({ format })).toThrow("--format");
+    expect(() => formatterOf({ format }, "file")).toThrow("--format");
   expect(() => parserOf({ header: ["a"] })).toThrow("--header");
 });
 

@@ -2,11 +2,10 @@
 // test/adapters/rest/openapi.test.ts compares it with real requests and answers.
 
 import { IDEMPOTENCY_KEY_BYTES_MAX } from "../../core/entries/idempotency.ts";
+import { DOCUMENT_TYPE, END_HEADER, HELD_HEADER, LINES_TYPE } from "./record-list.ts";
 import {
   BATCH_RECORDS_MAX,
   FORMATS,
-  LIMIT_DEFAULT,
-  LIMIT_MAX,
   PARAMETERS,
   type Query,
   REST_ROUTES,
@@ -17,40 +16,65 @@ type Json = Readonly<Record<string, unknown>>;
 
 const ref = (name: string): Json => ({ $ref: `#/components/schemas/${name}` });
 const list = (items: Json, limits: Json = {}): Json => ({ type: "array", items, ...limits });
-const orNull = (schema: Json): Json => ({ anyOf: [schema, { type: "null" }] });
-const asJson = (schema: Json): Json => ({ "application/json": { schema } });
+const orNull = (schema: Json): Json => ({ ...schema, type: [schema["type"], "null"] });
+const asJson = (name: string): Json => ({ [DOCUMENT_TYPE]: { schema: ref(name) } });
 
+/** An object in a response. A later version may add fields, and Go's client fails on those unless it is told. */
 function object(required: Json, optional: Json = {}): Json {
   const properties = { ...required, ...optional };
+  const names = Object.keys(required);
   return {
     type: "object",
     properties,
-    required: Object.keys(required),
-    additionalProperties: false,
+    ...(names.length > 0 && { required: names }),
+    additionalProperties: true,
   };
 }
 
-const COUNT = { type: "integer", minimum: 0 };
+/** An object in a request. The server refuses other fields. */
+function closedObject(required: Json, optional: Json): Json {
+  return { ...object(required, optional), additionalProperties: false };
+}
+
+/** Generators use 32 bits without this format, which hold no time, and not every offset. */
+const COUNT = { type: "integer", format: "int64", minimum: 0 };
 const TEXT = { type: "string" };
 const FLAG = { type: "boolean" };
-const FORMAT = { type: "string", enum: FORMATS };
 const VALUE = { description: "Base64, text or any JSON, as the format says." };
+const PARTITION = { ...COUNT, description: "Absent on the path /." };
 
 const SCHEMAS = {
-  NewRecord: object(
+  Format: { ...TEXT, enum: FORMATS },
+  RecordToAppend: closedObject(
     {},
     {
       value: { description: `${VALUE.description} Null deletes the key in a compacted topic.` },
       key: orNull(TEXT),
-      headers: orNull(list(ref("Header"))),
-      isNull: orNull(FLAG),
+      headers: orNull(list(ref("HeaderToAppend"))),
+      isNull: orNull({ ...FLAG, description: "True without a value is the same as null." }),
       createdMs: orNull(COUNT),
-      format: orNull({ ...FORMAT, description: "Overrides the request's format." }),
-      offset: { description: "Ignored." },
-      timestampMs: { description: "Ignored." },
+      format: { ...ref("Format"), description: "Overrides the request's format." },
+      offset: { ...COUNT, description: "Ignored." },
+      timestampMs: { ...COUNT, description: "Ignored." },
     },
   ),
-  Record: object(
+  HeaderToAppend: closedObject({ name: TEXT }, { value: orNull(TEXT), isNull: orNull(FLAG) }),
+  AppendBody: {
+    ...closedObject(
+      {},
+      {
+        record: ref("RecordToAppend"),
+        records: list(ref("RecordToAppend"), { minItems: 1, maxItems: BATCH_RECORDS_MAX }),
+      },
+    ),
+    description: "Has either record or records.",
+  },
+  Appended: {
+    ...object({}, { partition: PARTITION, offset: COUNT, records: list(ref("Place")) }),
+    description: "Has the place of a single record, or records for a batch.",
+  },
+  Place: object({ offset: COUNT }, { partition: PARTITION }),
+  StoredRecord: object(
     { value: VALUE, offset: COUNT, timestampMs: COUNT },
     {
       key: TEXT,
@@ -58,48 +82,59 @@ const SCHEMAS = {
       isNull: FLAG,
       createdMs: COUNT,
       format: {
-        ...FORMAT,
+        ...ref("Format"),
         description: "Present if the record does not fit the request's format.",
       },
     },
   ),
-  Header: object({ name: TEXT }, { value: orNull(TEXT), isNull: orNull(FLAG) }),
-  Place: object(
-    { offset: COUNT },
-    { partition: { ...COUNT, description: "Absent on the path /." } },
+  Header: object({ name: TEXT }, { value: orNull(TEXT), isNull: FLAG }),
+  OneRecord: object({ record: ref("StoredRecord") }),
+  RecordList: object(
+    {
+      records: list(ref("StoredRecord")),
+      nextOffset: { ...COUNT, description: "Where the next read continues." },
+      endOffset: { ...COUNT, description: "The end of the partition when the read began." },
+    },
+    {
+      heldOffset: { ...COUNT, description: "Present if an open transaction begins there." },
+      error: { ...ref("Problem"), description: "Present if the read has failed midway." },
+    },
+  ),
+  Partition: object(
+    { id: COUNT, startOffset: COUNT, endOffset: COUNT },
+    { localStartOffset: COUNT },
   ),
   Topic: object(
     {
       name: TEXT,
       id: COUNT,
       createdMs: COUNT,
-      partitions: list(
-        object({ id: COUNT, startOffset: COUNT, endOffset: COUNT }, { localStartOffset: COUNT }),
-      ),
-      settings: { type: "object" },
+      partitions: list(ref("Partition")),
+      settings: { type: "object", additionalProperties: true },
     },
     {
       stored: {
         type: "object",
+        additionalProperties: true,
         description: "The settings, with 0 where they follow the cluster.",
       },
     },
   ),
-  Failure: object(
+  TopicList: object({ topics: list(ref("Topic")) }),
+  Problem: object(
     {
-      error: object(
-        {
-          code: { ...COUNT, description: "The gRPC status." },
-          reason: { ...TEXT, description: "Identifies the error, such as UNKNOWN_TOPIC." },
-          message: TEXT,
-          facts: { type: "object", additionalProperties: TEXT },
-        },
-        { retryAfterMs: COUNT, leader: TEXT },
-      ),
+      code: { ...COUNT, description: "The gRPC status." },
+      reason: { ...TEXT, description: "Identifies the error, such as UNKNOWN_TOPIC." },
+      message: TEXT,
+      facts: { type: "object", additionalProperties: TEXT },
     },
+    { retryAfterMs: COUNT, leader: TEXT },
+  ),
+  Failure: object(
+    { error: ref("Problem") },
     {
       records: {
-        ...list(orNull(ref("Place"))),
+        ...list({ anyOf: [ref("Place"), { type: "null" }] }),
         description: "Present if some partitions have taken their records of a batch.",
       },
     },
@@ -112,28 +147,42 @@ const QUERY: Readonly<Record<keyof Query, readonly [description: string, schema:
     COUNT,
   ],
   from: ["The first offset. Default: the start of the partition.", COUNT],
-  limit: ["The most records.", { ...COUNT, maximum: LIMIT_MAX, default: LIMIT_DEFAULT }],
+  limit: ["The most records. Default: all up to the end.", COUNT],
   waitMs: [
     "How long to wait for the first record. The node's limit wait-ms shortens it.",
     { ...COUNT, default: 0 },
   ],
   format: [
-    "How values are written. With json, keys and the values of headers are text.",
-    { ...FORMAT, default: "base64" },
+    "How values are written. With json, keys and the values of headers are text. Where it is optional, the default is base64.",
+    ref("Format"),
   ],
   key: ["The key of the records, as text.", { ...TEXT, minLength: 1 }],
-  split: ["Makes a record of each line that is not empty.", { ...TEXT, enum: ["lines"] }],
+  split: ["Makes a record of each line.", { ...TEXT, enum: ["lines"] }],
+  keepHeaders: [
+    "The request's headers that the records keep: names with commas between them.",
+    TEXT,
+  ],
+  idempotencyHeader: ["The header that takes the place of Idempotency-Key.", TEXT],
 };
 
 const KEY = {
   name: "Idempotency-Key",
   in: "header",
   description:
-    "Within the topic's window, a repeat gets the first answer, and another request with this key gets 422. Send a single record as a list of one.",
+    "Within the topic's window, a repeat gets the first answer, and another request with this key gets 422.",
   schema: { ...TEXT, minLength: 1, maxLength: IDEMPOTENCY_KEY_BYTES_MAX },
 };
 const REPLAYED = {
   "Idempotent-Replayed": { description: "Present if the key was known already.", schema: FLAG },
+};
+
+/** The usual generators for Python and TypeScript send no `Accept` by themselves, and cannot parse lines. */
+const ACCEPT = {
+  name: "Accept",
+  in: "header",
+  required: true,
+  description: "Asks for one document. Without it, the answer has one record on each line.",
+  schema: { ...TEXT, enum: [DOCUMENT_TYPE], default: DOCUMENT_TYPE },
 };
 
 interface Operation {
@@ -144,20 +193,30 @@ interface Operation {
   readonly gives: Json;
 }
 
-const BATCH = list(ref("NewRecord"), { minItems: 1, maxItems: BATCH_RECORDS_MAX });
-const RECORDS = asJson({
-  anyOf: [object({ record: ref("NewRecord") }), object({ records: BATCH })],
-});
-const PLACES = asJson({ anyOf: [ref("Place"), object({ records: list(ref("Place")) })] });
-const ONE = asJson(object({ record: ref("Record") }));
-/** The content of an NDJSON response. The schema describes one line. */
-const LINES = { "application/x-ndjson": { schema: { anyOf: [ref("Record"), ref("Failure")] } } };
+const RECORDS = asJson("AppendBody");
+const PLACES = asJson("Appended");
+const ONE = asJson("OneRecord");
+/** The schema of NDJSON describes one line. Generators take the first type. */
+const MANY = {
+  ...asJson("RecordList"),
+  [LINES_TYPE]: { schema: { anyOf: [ref("StoredRecord"), ref("Failure")] } },
+};
+const ENDS = {
+  [END_HEADER]: { description: "The end of the partition when the read began.", schema: COUNT },
+  [HELD_HEADER]: {
+    description: "Present if an open transaction begins there. The read stops before it.",
+    schema: COUNT,
+  },
+};
 
-const OPERATIONS: Readonly<Record<Route, Operation>> = {
+/** `GET /` is left out. It has a body, which `fetch` and many proxies refuse. */
+type Described = Exclude<Route, "GET /">;
+
+const OPERATIONS: Readonly<Record<Described, Operation>> = {
   "GET /topics": {
     operationId: "listTopics",
     summary: "Lists the topics that the caller may use.",
-    gives: asJson(object({ topics: list(ref("Topic")) })),
+    gives: asJson("TopicList"),
   },
   "POST /topics/{topic}/records": {
     operationId: "appendRecords",
@@ -168,13 +227,13 @@ const OPERATIONS: Readonly<Record<Route, Operation>> = {
   "POST /topics/{topic}/values": {
     operationId: "appendValues",
     summary: "Appends the body itself as a record's value, or each of its lines.",
-    takes: { "*/*": {} },
+    takes: { "application/octet-stream": { schema: { ...TEXT, format: "binary" } } },
     gives: PLACES,
   },
   "GET /topics/{topic}/records": {
     operationId: "readRecords",
-    summary: "Reads one record per line. If the read fails midway, the error is the last line.",
-    gives: LINES,
+    summary: "Reads the records of a partition, up to its end.",
+    gives: MANY,
   },
   "GET /topics/{topic}/records/{offset}": {
     operationId: "readRecord",
@@ -187,16 +246,10 @@ const OPERATIONS: Readonly<Record<Route, Operation>> = {
     takes: RECORDS,
     gives: PLACES,
   },
-  "GET /": {
-    operationId: "readDefaultByBody",
-    summary: "Reads one record of the topic default. The offset is in the body.",
-    takes: asJson(object({}, { offset: orNull(COUNT) })),
-    gives: ONE,
-  },
   "GET /records": {
     operationId: "readDefaultRecords",
-    summary: "Reads one record of the topic default per line.",
-    gives: LINES,
+    summary: "Reads the records of the topic default, up to its end.",
+    gives: MANY,
   },
   "GET /records/{offset}": {
     operationId: "readDefaultRecord",
@@ -206,27 +259,33 @@ const OPERATIONS: Readonly<Record<Route, Operation>> = {
   "GET /openapi.json": {
     operationId: "getOpenApi",
     summary: "Returns this document.",
-    gives: asJson({ type: "object" }),
+    gives: { [DOCUMENT_TYPE]: { schema: { type: "object", additionalProperties: true } } },
   },
 };
 
-function describeRoute(route: Route): Json {
+function describeRoute(route: Described): Json {
   const { takes, gives, ...names } = OPERATIONS[route];
   const inPath = Object.entries({ topic: TEXT, offset: COUNT })
     .filter(([name]) => route.includes(`{${name}}`))
     .map(([name, schema]) => ({ name, in: "path", required: true, schema }));
   const inQuery = PARAMETERS[route].map((name) => {
     const [description, schema] = QUERY[name];
-    return { name, in: "query", description, schema };
+    const required = name === "format" && route === "POST /topics/{topic}/records";
+    return { name, in: "query", required, description, schema };
   });
   const isAppend = route.startsWith("POST ");
+  const [inHeaders, headers] = isAppend
+    ? [[KEY], REPLAYED]
+    : gives === MANY
+      ? [[ACCEPT], ENDS]
+      : [[]];
   return {
     ...names,
-    parameters: [...inPath, ...inQuery, ...(isAppend ? [KEY] : [])],
+    parameters: [...inPath, ...inQuery, ...inHeaders],
     ...(takes && { requestBody: { required: true, content: takes } }),
     responses: {
-      200: { description: "Success.", content: gives, ...(isAppend && { headers: REPLAYED }) },
-      default: { description: "An error.", content: asJson(ref("Failure")) },
+      200: { description: "Success.", content: gives, headers },
+      default: { description: "An error.", content: asJson("Failure") },
     },
   };
 }
@@ -235,6 +294,7 @@ function describeRoute(route: Route): Json {
 export function describeApi(): Json {
   const paths: Record<string, Json> = {};
   for (const route of REST_ROUTES) {
+    if (route === "GET /") continue;
     const [method, path] = route.split(" ") as [string, string];
     paths[path] = { ...paths[path], [method.toLowerCase()]: describeRoute(route) };
   }
@@ -243,16 +303,16 @@ export function describeApi(): Json {
     info: {
       title: "Cairn",
       version: "1",
-      description: "Appends and reads records. Any member takes any request.",
+      description:
+        "Appends and reads records. Any member takes any request. With TLS, a client shows a certificate or a password.",
     },
+    servers: [{ url: "/" }],
     paths,
-    security: [{ certificate: [] }, { password: [] }, {}],
+    security: [{ password: [] }, {}],
     components: {
       schemas: SCHEMAS,
-      securitySchemes: {
-        certificate: { type: "mutualTLS" },
-        password: { type: "http", scheme: "basic" },
-      },
+      // OpenAPI Generator does not know mutualTLS, and a client gets its certificate from its transport.
+      securitySchemes: { password: { type: "http", scheme: "basic" } },
     },
   };
 }

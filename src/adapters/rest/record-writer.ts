@@ -4,7 +4,6 @@
 import { isUtf8 } from "node:buffer";
 import type { ServerResponse } from "node:http";
 import type { Caller } from "../../api/service/caller.ts";
-import type { ConsumeSink } from "../../api/service/log-service.ts";
 import type { Responses } from "../../api/service/memory/responses.ts";
 import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import { isJson } from "../../terminal/json-text.ts";
@@ -50,12 +49,13 @@ class Parts {
 
 type Content = Pick<ConsumedRecord, "value" | "isNull">;
 
-export class RecordWriter implements ConsumeSink {
+export class RecordWriter {
   readonly #response: ServerResponse;
   readonly #responses: Responses | null;
   readonly #format: Format;
+  #hasItems = false;
 
-  constructor(response: ServerResponse, { responses }: Caller, format: Format) {
+  constructor(response: ServerResponse, { responses }: Caller, format: Format = "base64") {
     this.#format = format;
     this.#responses = responses;
     this.#response = response;
@@ -75,28 +75,24 @@ export class RecordWriter implements ConsumeSink {
   }
 
   /** Writes a line for each record. */
-  write(records: readonly ConsumedRecord[]): Promise<void> | null {
-    this.#beginLines();
-    return this.#send(encodeInPieces(this.#toLines(records)));
+  writeLines(records: readonly ConsumedRecord[]): Promise<void> | null {
+    return this.#send(encodeInPieces(this.#toParts(records, false)));
   }
 
-  *#toLines(records: readonly ConsumedRecord[]): Generator<Part> {
+  /** Writes the records as further items of a JSON list. */
+  writeItems(records: readonly ConsumedRecord[]): Promise<void> | null {
+    return this.#send(encodeInPieces(this.#toParts(records, true)));
+  }
+
+  *#toParts(records: readonly ConsumedRecord[], isList: boolean): Generator<Part> {
     const parts = new Parts();
     for (const record of records) {
-      addRecord(parts, record, this.#format, "\n");
+      if (this.#hasItems) parts.addText(",");
+      this.#hasItems = isList;
+      addRecord(parts, record, this.#format, isList ? "" : "\n");
       if (parts.isFull) yield* parts.take();
     }
     yield* parts.take();
-  }
-
-  end(): void {
-    this.#beginLines();
-    this.#response.end();
-  }
-
-  #beginLines(): void {
-    if (!this.#response.headersSent)
-      this.#response.setHeader("content-type", "application/x-ndjson");
   }
 
   /** Writes the pieces with backpressure. Returns a promise only if it must wait for the socket to drain. */

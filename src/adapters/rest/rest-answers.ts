@@ -66,11 +66,6 @@ export function answerError(
     error,
     records: why instanceof HttpRefusal ? why.records : undefined,
   });
-  if (response.headersSent) {
-    // Records were sent already: the last line is the error.
-    response.end(`${body}\n`);
-    return;
-  }
   response.statusCode = status;
   if (why instanceof HttpRefusal) {
     for (const [name, value] of Object.entries(why.headers)) response.setHeader(name, value);

@@ -5,6 +5,7 @@ import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import type { HttpRefusal } from "./rest-answers.ts";
+import type { Exchange } from "./rest-connections.ts";
 import type { Query, RestRequest } from "./rest-requests.ts";
 
 /** A request whose route the caller may use, and whose query is valid. */
@@ -14,6 +15,7 @@ export interface RestCall extends RestRequest {
   readonly query: Query;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
+  readonly exchange: Exchange;
 }
 
 /** Null once the request has its answer; else the error to answer with. */

@@ -6,6 +6,7 @@ import type { Fault } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
 import { isJson, parseScalar, splitArray, splitObject } from "../../terminal/json-text.ts";
+import { BYTE_ORDER_MARK } from "../../terminal/notation/lines.ts";
 import {
   BATCH_RECORDS_MAX,
   type Format,
@@ -27,7 +28,6 @@ const RECORD_FIELDS: readonly string[] = [
 ];
 const HEADER_FIELDS: readonly string[] = ["name", "value", "isNull"];
 const QUOTED_NAME_MAX = 100;
-const BYTE_ORDER_MARK = Buffer.from("\ufeff");
 const NO_BYTES = new Uint8Array(0);
 const NULL = Buffer.from("null");
 
@@ -42,9 +42,12 @@ export interface AppendBody {
 
 /**
  * Parses `{"record":…}` or `{"records":[…]}`, with a step for each record and header. `format` applies
- * to records that name none.
+ * to records that name none. Without it, they are refused.
  */
-export function* parseAppendBody(body: Buffer, format: Format): Steps<AppendBody | Fault> {
+export function* parseAppendBody(
+  body: Buffer,
+  format: Format | undefined,
+): Steps<AppendBody | Fault> {
   const fields = parseBody(body, ["record", "records"]);
   if (isFault(fields)) return fields;
   const [one, many] = [findGiven(fields, "record"), findGiven(fields, "records")];
@@ -70,7 +73,11 @@ export function* parseAppendBody(body: Buffer, format: Format): Steps<AppendBody
   return { records, isBatch: true };
 }
 
-function* parseRecord(json: Buffer, path: string, usual: Format): Steps<NewRecord | Fault> {
+function* parseRecord(
+  json: Buffer,
+  path: string,
+  usual: Format | undefined,
+): Steps<NewRecord | Fault> {
   const fields = parseFields(json, RECORD_FIELDS, `${path}.`);
   if (fields === null) return malformed(`${path}: expected {"value":…}`);
   if (isFault(fields)) return fields;
@@ -98,7 +105,7 @@ function* parseRecord(json: Buffer, path: string, usual: Format): Steps<NewRecor
 function* parseHeaders(
   json: Buffer | undefined,
   path: string,
-  format: Format,
+  format: Format | undefined,
 ): Steps<readonly RecordHeader[] | Fault> {
   const wrong = malformed(`${path}: expected [{"name":"…","value":"…"}]`);
   const items = json === undefined ? [] : splitArray(json);
@@ -123,7 +130,7 @@ function* parseHeaders(
 function parseContent(
   fields: Fields,
   path: string,
-  format: Format,
+  format: Format | undefined,
 ): { readonly value: Uint8Array; readonly isNull: boolean | undefined } | Fault {
   const [given, mark] = [findGiven(fields, "value"), findGiven(fields, "isNull")];
   const value = given === undefined ? NO_BYTES : parseBytes(given, `${path}.value`, format);
@@ -135,7 +142,10 @@ function parseContent(
   return { value, isNull };
 }
 
-function parseBytes(json: Buffer, path: string, format: Format): Uint8Array | Fault {
+function parseBytes(json: Buffer, path: string, format: Format | undefined): Uint8Array | Fault {
+  // No format is guessed, because many words and ids are also valid base64.
+  if (format === undefined)
+    return malformed(`${path}: needs a format: add ?format=text, ?format=json or ?format=base64`);
   if (format === "json") return json;
   const text = parseScalar(json);
   if (format === "text") {

@@ -2,8 +2,11 @@
 // are linearizable.
 
 import type { ServerResponse } from "node:http";
+import { Caller } from "../../api/service/caller.ts";
+import { placeOf } from "../../api/service/topic-places.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { preconditionOf } from "../sockets/http-rules.ts";
+import { RecordList } from "./record-list.ts";
 import { RecordWriter } from "./record-writer.ts";
 import { CHANGED } from "./rest-answers.ts";
 import type { Outcome, RestCall } from "./rest-call.ts";
@@ -32,32 +35,44 @@ export async function serveRecord(call: RestCall, offset: number): Promise<Outco
   return null;
 }
 
-/** Answers with a line for each record. */
-export async function serveLines(call: RestCall): Promise<Outcome> {
+/** Answers with the records up to the end that the partition has now, or after the wait. */
+export async function serveRecords(call: RestCall): Promise<Outcome> {
   const { service, caller, query, request, response } = call;
   const place = await findPlace(call);
   if (isFault(place)) return place;
   const status = preconditionOf(request, null);
   if (status !== null) return answerPrecondition(response, status);
-  const lines = new RecordWriter(response, caller, query.format);
-  // HEAD reads one record, which is enough to tell whether GET would begin with an error.
-  const limit = request.method === "HEAD" ? Math.min(query.limit, 1) : query.limit;
   const from = query.from ?? place.startOffset;
-  const fault =
-    (await awaitRecord(call, place, from)) ??
-    (await service.consumeStream(caller, from, lines, limit, place.target));
-  if (fault === null) lines.end();
-  return fault;
+  const found =
+    (await awaitRecord(call, place, from)) ?? service.node.partition(placeOf(place.target));
+  if (isFault(found)) return found;
+  const { startOffset, stableOffset, endOffset } = found;
+  if (from > endOffset)
+    return { code: "offset-out-of-range", offset: from, startOffset, endOffset };
+  // HEAD reads one record, which is enough to tell whether GET would begin with an error.
+  const limit = Math.min(query.limit ?? Infinity, request.method === "HEAD" ? 1 : Infinity);
+  const list = new RecordList(call, { from, limit, stableOffset, endOffset });
+  const until = { limit, endOffset: stableOffset };
+  const fault = await service.consumeStream(caller, from, list, until, place.target);
+  if (fault !== null && !response.headersSent) return fault;
+  list.end(fault);
+  return null;
 }
 
 /** Waits until there is a record at `offset` or after it, but at most for the query's `waitMs`. */
 async function awaitRecord(
-  { service, caller, query }: RestCall,
+  { service, caller, query, exchange }: RestCall,
   { target: topic }: Place,
   offset: number,
 ): Promise<Fault | null> {
   if (query.waitMs === 0) return null;
-  const answer = await service.read(caller, {
+  // The wait has a caller of its own, so that it can end while the request goes on.
+  const waiter = new Caller(caller.subject, caller.origin);
+  waiter.login = caller.login;
+  waiter.responses = caller.responses;
+  caller.whenDisconnected(() => waiter.leave());
+  exchange.hurry = () => waiter.leave();
+  const answer = await service.read(waiter, {
     topic,
     from: { kind: "offset", offset },
     endOffset: null,
@@ -65,7 +80,7 @@ async function awaitRecord(
     maxWaitMs: query.waitMs,
     consistency: "local",
   });
-  return answer.kind === "fault" ? answer.fault : null;
+  return answer.kind === "fault" && !waiter.isGone ? answer.fault : null;
 }
 
 function answerPrecondition(response: ServerResponse, status: 304 | 412): Outcome {

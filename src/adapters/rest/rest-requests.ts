@@ -10,7 +10,7 @@ export const PARAMETERS = {
   "GET /records/{offset}": ["waitMs", "format"],
   "GET /topics": [],
   "POST /topics/{topic}/records": ["partition", "format"],
-  "POST /topics/{topic}/values": ["partition", "key", "split"],
+  "POST /topics/{topic}/values": ["partition", "key", "split", "keepHeaders", "idempotencyHeader"],
   "GET /topics/{topic}/records": ["partition", "from", "limit", "waitMs", "format"],
   "GET /topics/{topic}/records/{offset}": ["partition", "waitMs", "format"],
   "GET /openapi.json": [],
@@ -73,8 +73,6 @@ export const FORMATS = ["base64", "text", "json"] as const;
 /** How the bytes of a record are written in JSON. With "json", keys and headers are text. */
 export type Format = (typeof FORMATS)[number];
 
-export const LIMIT_DEFAULT = 1000;
-export const LIMIT_MAX = 1_000_000;
 /**
  * The most records in one request. It bounds memory: a record of three bytes takes a hundred times that
  * once parsed.
@@ -85,22 +83,39 @@ export interface Query {
   readonly partition?: number;
   /** Absent: the first record that was not trimmed. */
   readonly from?: number;
-  readonly limit: number;
+  /** Absent: all records up to the end. */
+  readonly limit?: number;
   readonly waitMs: number;
-  readonly format: Format;
+  readonly format?: Format;
   readonly key?: Uint8Array;
   readonly split?: "lines";
+  /** The names of the request's headers that the records keep. */
+  readonly keepHeaders?: readonly string[];
+  /** The name of the request's header that has the idempotency key. */
+  readonly idempotencyHeader?: string;
 }
+
+const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 
 const PARSERS: { readonly [Name in keyof Query]-?: (text: string) => Query[Name] | Fault } = {
   partition: (text) => parseNumber("partition", text),
   from: (text) => parseNumber("from", text),
-  limit: (text) => parseNumber("limit", text, LIMIT_MAX),
+  limit: (text) => parseNumber("limit", text),
   waitMs: (text) => parseNumber("waitMs", text),
   format: (text) => parseFormat("format", text),
   // Refuses an empty key, so that an unset shell variable does not give all records the same one.
   key: (text) => (text === "" ? malformed("key: it is empty") : Buffer.from(text)),
   split: (text) => (text === "lines" ? text : malformed("split: expected lines")),
+  keepHeaders: (text) => {
+    const names = text.split(",");
+    return names.every((name) => HEADER_NAME.test(name))
+      ? [...new Set(names)]
+      : malformed("keepHeaders: expected names of HTTP headers, with commas between them");
+  },
+  idempotencyHeader: (text) =>
+    HEADER_NAME.test(text)
+      ? text
+      : malformed("idempotencyHeader: expected the name of an HTTP header"),
 };
 
 /** Refuses a parameter that the route does not know, or that is given twice. */
@@ -119,19 +134,14 @@ export function parseQuery({ route, search }: RestRequest): Query | Fault {
     if (isFault(value)) return value;
     given[name] = value;
   }
-  return { limit: LIMIT_DEFAULT, waitMs: 0, format: "base64", ...given };
+  return { waitMs: 0, ...given };
 }
 
-/** A whole number from 0 to `max`, or a fault. */
-export function parseNumber(
-  name: string,
-  text: string,
-  max: number = Number.MAX_SAFE_INTEGER,
-): number | Fault {
+export function parseNumber(name: string, text: string): number | Fault {
   const value = Number(text);
-  return /^\d{1,16}$/.test(text) && value <= max
+  return /^\d{1,16}$/.test(text) && Number.isSafeInteger(value)
     ? value
-    : malformed(`${name}: expected a whole number from 0 to ${max}`);
+    : malformed(`${name}: expected a whole number from 0 to ${Number.MAX_SAFE_INTEGER}`);
 }
 
 export function parseFormat(name: string, given: unknown): Format | Fault {

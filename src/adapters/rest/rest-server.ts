@@ -16,7 +16,6 @@ import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { requestIdOf } from "../grpc/grpc-gate.ts";
 import { REQUEST_ID } from "../grpc/grpc-status.ts";
 import { http } from "../node-http.ts";
-import { ConnectionTable } from "../sockets/connection-table.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn, whenItSends } from "../sockets/listening.ts";
 import { LoginTable } from "../sockets/login-table.ts";
@@ -24,7 +23,7 @@ import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.t
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { closeIfUnread, endWith } from "../sockets/stalled-clients.ts";
 import { subjectOf } from "../tls/subject.ts";
-import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
+import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
 import { PASSWORD_OF_PAGE, refusalOfPage } from "./foreign-pages.ts";
 import { describeApi } from "./openapi.ts";
 import {
@@ -39,8 +38,9 @@ import {
 import { serveAppend } from "./rest-appends.ts";
 import { type BodyLimits, BodyReader } from "./rest-bodies.ts";
 import type { Outcome, RestCall } from "./rest-call.ts";
+import { type Exchange, RestConnections } from "./rest-connections.ts";
 import { parseConsumeBody } from "./rest-json.ts";
-import { serveLines, serveRecord } from "./rest-reads.ts";
+import { serveRecord, serveRecords } from "./rest-reads.ts";
 import {
   isFault,
   methodsOf,
@@ -62,7 +62,7 @@ export interface RestServerOptions extends BodyLimits {
   /** With these and TLS, a client may show a password instead of a certificate. */
   readonly passwords?: PasswordCheck | undefined;
   readonly connectionsMax: number;
-  /** Has the connections until they have logged in. Absent: a table of `connectionsMax`. */
+  /** Has the connections until their first request has logged in. Absent: a table of its own. */
   readonly logins?: LoginTable;
   readonly handshakeMsMax: number;
   /** Timeout for receiving a request with its body. */
@@ -79,6 +79,7 @@ export interface RestServerOptions extends BodyLimits {
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 16 * 1024;
 const CHECK_EVERY_MS = 20;
+const LOGINS_MAX = 2048;
 
 export class RestServer {
   readonly #service: LogService;
@@ -88,6 +89,8 @@ export class RestServer {
   readonly #tlsAcceptor: TlsAcceptor | null;
   readonly #passwords: PasswordLogins | undefined;
   readonly #bodies: BodyReader;
+  readonly #logins: LoginTable;
+  readonly #places: RestConnections;
   readonly #connections = new Set<Socket>();
   /** When each connection made its first request, by performance.now(). */
   readonly #begunMs = new WeakMap<Socket, number>();
@@ -102,7 +105,10 @@ export class RestServer {
       options.passwords &&
       new PasswordLogins(options.passwords, this.#refusals, options.handshakeMsMax);
     this.#bodies = new BodyReader(options);
-    const { requestMsMax } = options;
+    const { requestMsMax, connectionsMax } = options;
+    const refused = (why: string, remote: string) => this.#refuse(why, remote);
+    this.#logins = options.logins ?? new LoginTable(LOGINS_MAX, refused);
+    this.#places = new RestConnections(connectionsMax, this.#logins, refused);
     this.#server = http.createServer({
       headersTimeout: requestMsMax,
       requestTimeout: requestMsMax,
@@ -155,18 +161,14 @@ export class RestServer {
     for (const socket of this.#connections) socket.destroy();
   }
 
-  /** Puts the limit on connections and TLS between the port and the HTTP server. */
+  /** Puts the table of logins and TLS between the port and the HTTP server. */
   #accept(): TlsAcceptor | null {
-    const { tls, handshakeMsMax, connectionsMax } = this.#options;
+    const { tls, handshakeMsMax } = this.#options;
     const [serve] = this.#server.listeners("connection");
     const refused = (why: string, remote: string | null) => this.#refuse(why, remote);
-    const table = new ConnectionTable(connectionsMax, "REST clients", refused);
-    const { logins = new LoginTable(connectionsMax, refused) } = this.#options;
     const opened = (socket: Socket): void => {
-      const tcp = tcpOf(socket);
-      const loggedIn = (): boolean => !logins.remove(tcp) || table.maybeAdd(tcp, socket);
-      if (this.#passwords?.awaitsLogin(socket as TLSSocket, loggedIn) || loggedIn())
-        serve?.call(this.#server, socket);
+      this.#passwords?.awaitsLogin(socket as TLSSocket);
+      serve?.call(this.#server, socket);
     };
     const isCertificateOptional = this.#passwords !== undefined;
     const protocols = ["http/1.1", "http/1.0"];
@@ -176,7 +178,7 @@ export class RestServer {
     this.#server.removeAllListeners("connection");
     this.#server.on("connection", (socket) => {
       socket.on("error", () => undefined);
-      if (!logins.maybeAdd(socket)) return;
+      if (!this.#logins.maybeAdd(socket)) return;
       this.#connections.add(socket);
       socket.once("close", () => this.#connections.delete(socket));
       if (acceptor === null) opened(socket);
@@ -228,6 +230,7 @@ export class RestServer {
     if (this.#isClosing || this.#isOld(request.socket)) response.setHeader("connection", "close");
     // An answer may change with the next append, and is for this client only.
     response.setHeader("cache-control", "private, no-cache");
+    if (isProbe(request)) return this.#answerProbe(response);
     const { tls, host, advertisedHost = host } = this.#options;
     const ownHosts = tls === null ? [host, advertisedHost] : null;
     const parsed = refusalOfPage(request.headers, ownHosts) ?? parsedOf(request);
@@ -241,6 +244,11 @@ export class RestServer {
     if (socket.destroyed) return;
     if (isRefused(login)) {
       answerError(request, response, login);
+      return;
+    }
+    const exchange = this.#places.admit(request, response);
+    if (isFault(exchange)) {
+      answerError(request, response, exchange);
       return;
     }
     const caller = callerOf(request, parsed.route, requestId, login);
@@ -258,10 +266,17 @@ export class RestServer {
     const why =
       (expected === undefined ? null : this.#service.refusalOfCluster(expected)) ??
       this.#service.refusal(caller, parsed.route) ??
-      (await this.#perform(caller, parsed, request, response));
+      (await this.#perform(caller, parsed, request, exchange));
     if (why !== null) answerError(request, response, why);
     responses.writing();
     responses.complete();
+  }
+
+  /** A load balancer has no password and may send any `Host`, so this needs neither, nor a place. */
+  #answerProbe(response: ServerResponse): void {
+    const isReady = this.#service.isReady && !this.#isClosing;
+    response.writeHead(isReady ? 200 : 503, { "content-type": "text/plain", connection: "close" });
+    response.end(isReady ? "ready\n" : "not ready\n");
   }
 
   /** Makes every read linearizable: it sees all that was acknowledged before it, or fails. */
@@ -287,11 +302,12 @@ export class RestServer {
     caller: Caller,
     parsed: RestRequest,
     request: IncomingMessage,
-    response: ServerResponse,
+    exchange: Exchange,
   ): Promise<Outcome> {
     const query = parseQuery(parsed);
     if (isFault(query)) return query;
-    const call: RestCall = { ...parsed, service: this.#service, caller, query, request, response };
+    const [service, { response }] = [this.#service, exchange];
+    const call: RestCall = { ...parsed, service, caller, query, request, response, exchange };
     const { route } = parsed;
     if (route === "GET /openapi.json") return answerText(response, JSON.stringify(describeApi()));
     if (route.startsWith("POST "))
@@ -305,8 +321,13 @@ export class RestServer {
         ? await this.#bodies.read(request, response, async (body) => parseConsumeBody(body))
         : parsed.offset && parseNumber("offset", parsed.offset);
     if (isRefused(offset)) return offset;
-    return typeof offset === "number" ? serveRecord(call, offset) : serveLines(call);
+    return typeof offset === "number" ? serveRecord(call, offset) : serveRecords(call);
   }
+}
+
+function isProbe(request: IncomingMessage): boolean {
+  const { method } = request;
+  return (method === "GET" || method === "HEAD") && /^\/readyz(\?|$)/.test(targetOf(request));
 }
 
 function answerText(response: ServerResponse, text: string | Fault): Outcome {

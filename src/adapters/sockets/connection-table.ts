@@ -18,14 +18,21 @@ interface Activity {
 export class ConnectionTable {
   readonly #sizeMax: number;
   readonly #closed: (why: string, host: string) => void;
+  readonly #evict: (socket: Socket) => void;
   readonly #full: string;
   /** The longest quiet first. */
   readonly #sockets = new Map<Socket, Activity>();
   readonly #countByHost = new Map<string, number>();
   #sampling: NodeJS.Timeout | null = null;
 
-  /** `closed` is called for each connection that the table closes. */
-  constructor(sizeMax: number, clients: string, closed: (why: string, host: string) => void) {
+  /** `closed` is called for each connection that the table refuses or replaces. `evict` closes a replaced one. */
+  constructor(
+    sizeMax: number,
+    clients: string,
+    closed: (why: string, host: string) => void,
+    evict: (socket: Socket) => void = (socket) => socket.destroy(),
+  ) {
+    this.#evict = evict;
     this.#sizeMax = sizeMax;
     this.#closed = closed;
     this.#full = `more than ${sizeMax} connections of ${clients}`;
@@ -40,9 +47,16 @@ export class ConnectionTable {
    * the TLS socket above it: Node.js crashes if the lower one is closed during an event of that one.
    */
   maybeAdd(socket: Socket, outer: Socket = socket): boolean {
+    const isAdded = this.offer(socket);
+    if (!isAdded) outer.destroy();
+    return isAdded;
+  }
+
+  /** Like `maybeAdd`, but leaves a refused socket open. True for one that the table has already. */
+  offer(socket: Socket): boolean {
+    if (this.#sockets.has(socket)) return true;
     const host = socket.remoteAddress ?? "";
     if (this.size >= this.#sizeMax && !this.#makeRoomFor(host)) {
-      outer.destroy();
       this.#closed(this.#full, host);
       return false;
     }
@@ -62,7 +76,7 @@ export class ConnectionTable {
     if (found === null) return false;
     const [socket, { host }] = found;
     this.#remove(socket);
-    socket.destroy();
+    this.#evict(socket);
     this.#closed(`${this.#full}; an open one was closed for a new one`, host);
     return true;
   }

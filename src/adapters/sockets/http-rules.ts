@@ -30,6 +30,16 @@ function includes(tags: string, tag: string | null): boolean {
   return list.includes("*") || (tag !== null && list.includes(tag));
 }
 
+/** How much the header `Accept` wants a media type, from 0 to 1. The most specific range counts. */
+export function findQuality({ headers }: Pick<IncomingMessage, "headers">, type: string): number {
+  const ranges = (headers.accept ?? "*/*").toLowerCase().split(",");
+  for (const name of [type, type.replace(/\/.*/, "/*"), "*/*"]) {
+    const range = ranges.find((each) => each.split(";", 1)[0]?.trim() === name);
+    if (range !== undefined) return Number(/;\s*q=([\d.]+)/.exec(range)?.[1] ?? 1);
+  }
+  return 0;
+}
+
 export function hasBody({ headers }: Pick<IncomingMessage, "headers">): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0;
 }

@@ -48,7 +48,7 @@ export class PasswordLogins {
   }
 
   /** False if the connection has a certificate. Any other is closed unless a call logs in soon. */
-  awaitsLogin(socket: TLSSocket, loggedIn: () => void): boolean {
+  awaitsLogin(socket: TLSSocket, loggedIn?: () => void): boolean {
     if (socket.getPeerCertificate().raw !== undefined) return false;
     const timer = setTimeout(() => socket.destroy(), this.#loginMsMax).unref();
     socket.once("close", () => clearTimeout(timer));
@@ -57,7 +57,7 @@ export class PasswordLogins {
       loggedIn: () => {
         clearTimeout(timer);
         // It may close the socket, which is not safe while Node.js parses its bytes.
-        setImmediate(loggedIn);
+        if (loggedIn !== undefined) setImmediate(loggedIn);
       },
     });
     return true;

@@ -61,8 +61,8 @@ export const LIMITS = {
   "request-ms": { standard: 10_000, low: 10, high: 600_000 },
   /** How long a Read may wait for new records at the end of the log. */
   "wait-ms": { standard: 60_000, low: 0, high: 600_000 },
-  /** Connections to the REST port. New ones replace others in the same way. */
-  "rest-connections": { standard: 256, low: 1, high: 65_536 },
+  /** Connections to the REST port. New ones replace others in the same way, or get 429. At most one for each 512 KiB of `memory-bytes` by default. */
+  "rest-connections": { standard: 1024, low: 1, high: 65_536 },
   /** Size of all REST request bodies that are being received. Slow ones give way to new ones. At most 1/64 of `memory-bytes` by default. */
   "rest-body-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
   /** How long a REST request may take to arrive. */

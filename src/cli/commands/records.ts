@@ -41,7 +41,7 @@ export function addProduce(root: Command): void {
       .addOption(rare("--from-line <N>", "resume at this line of the input, from 1"))
       .option("--json", "print one JSON object at the end"),
   )
-    .notes(`Unusual line ends are kept in a header, so \`cairn consume\` writes them back.
+    .notes(`A line end of Windows and a byte order mark are kept in headers, not in the value.
 
 Example:
   echo 'ann:paid' | cairn produce --topic orders --key-separator :`)
@@ -83,9 +83,12 @@ export function addConsume(root: Command): void {
           "-g, --group <NAME>",
           "follow as this group, and commit what is written",
         ).conflicts("partition"),
-      ),
+      )
+      .addOption(rare("--yes", "with --group, take records even from a running program")),
   )
-    .notes(`Example:
+    .notes(`A terminal gets control characters as text; a pipe or a file gets the exact bytes.
+
+Example:
   cairn consume --topic orders --group export --until end --json > new.jsonl`)
     .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
 }

@@ -6,14 +6,16 @@ import { stopperOf } from "../../client/abort-signals.ts";
 import {
   type CairnClient,
   CairnError,
-  type ConsumerGroup,
   type LogBounds,
   type LogRecord,
   type ReadOptions,
   type TopicReadOptions,
 } from "../../client/client.ts";
+import { helpersOf } from "../../client/groups/group-helpers.ts";
+import { findGroup } from "../../client/groups/remote-group.ts";
 import { startsOfLast } from "../../client/reads/last-records.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
+import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Place, placeOf } from "../../terminal/notation/place.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
@@ -27,10 +29,16 @@ import {
   wholeNumber,
 } from "../hints.ts";
 import { GroupExport } from "./group-export.ts";
-import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
+import { FOLLOWER_PREFIX, hasPrograms } from "./group-members.ts";
+import {
+  type Destination,
+  type FormatFlags,
+  type Formatter,
+  formatterOf,
+} from "./record-output.ts";
 import { earliestAppend, parseUntil, select, skipsRecords, type Until } from "./selection.ts";
 
-export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
+export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags, ConfirmFlags {
   /** See `placeOf`. Absent: the first record. */
   readonly from?: string;
   /** The number of last records to read, instead of `from`. */
@@ -57,7 +65,7 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
   const until = flags.until === undefined ? null : parseUntil(flags.until, place, nowMs);
   const count = flags.count === undefined ? null : wholeNumber("--count", flags.count);
   const { topic, partition } = placeFlagsOf(flags);
-  const format = formatterOf(flags);
+  const format = formatterOf(flags, findDestination(flags));
   const target = findTarget(flags);
   await checkReachable(target);
   const interrupted = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
@@ -70,7 +78,7 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
       const { group, follow = false } = flags;
       const name = topic ?? DEFAULT_TOPIC;
       if (group !== undefined && until === null)
-        await copyAsMember(client.group(group), name, count, format, signal);
+        await copyAsMember(client, { ...flags, group, topic: name }, count, format, signal);
       else if (group !== undefined && until !== null) {
         await copyNew(
           await GroupExport.begin(client, group, name, signal),
@@ -91,6 +99,11 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
     }
   });
   if (interrupted.signal.aborted && !isComplete) process.exitCode = EXIT.interrupted;
+}
+
+function findDestination({ follow, group }: ConsumeFlags): Destination {
+  if (process.stdout.isTTY === true) return "terminal";
+  return follow === true || group !== undefined ? "stream" : "file";
 }
 
 /** A read waits for ever if no member can be reached, so ask once before. */
@@ -293,7 +306,7 @@ async function copyNew(
 ): Promise<void> {
   checkOffsetFlag("--until", until, topic, from.partitionCount, "give a time or `end`");
   const span: Span = {
-    read: ({ signal = interrupted }) => from.read(until, count, { signal }),
+    read: ({ signal = interrupted }) => from.read(until, count, signal),
     recordsFrom: () => null,
     from: undefined,
   };
@@ -303,13 +316,25 @@ async function copyNew(
 
 /** Commits a batch once it has been written. */
 async function copyAsMember(
-  group: ConsumerGroup,
-  topic: string,
+  client: CairnClient,
+  { group, topic, ...flags }: ConfirmFlags & { readonly group: string; readonly topic: string },
   count: number | null,
   format: Formatter,
   interrupted: AbortSignal,
 ): Promise<void> {
   if (count === 0) return;
+  let mayShare = flags.yes === true;
+  const protectPrograms = async (): Promise<void> => {
+    if (mayShare || !hasPrograms(await findGroup(helpersOf(client).client, group))) return;
+    const harm = `a program runs as the group ${group}, and would never get the records that this command prints`;
+    await confirm(
+      `${harm}. Go on?`,
+      `${harm}; to look at them, leave out --group; to take them`,
+      flags,
+    );
+    mayShare = true;
+  };
+  await protectPrograms();
   const output = new Output();
   const chunk = new Chunk(output);
   const enough = new AbortController();
@@ -317,7 +342,10 @@ async function copyAsMember(
   const mayLeave = count === null && isPipe(process.stdout.fd);
   let done = 0;
   try {
-    for await (const batch of group.consume([topic], { signal })) {
+    const options = { signal, memberPrefix: FOLLOWER_PREFIX };
+    for await (const batch of client.group(group).consume([topic], options)) {
+      // A program may have joined since, as after its restart.
+      await protectPrograms();
       const records = batch.records.slice(0, (count ?? Infinity) - done);
       for (const record of records) format(record, chunk);
       await chunk.end(!mayLeave ? 0 : done === 0 ? FIRST_LEAVE_MS : LEAVE_MS);

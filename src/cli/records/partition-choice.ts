@@ -3,7 +3,9 @@
 import type { CairnClient } from "../../client/client.ts";
 import { partitionOfKey } from "../../core/base/partitioner.ts";
 import type { PlacedRecord } from "../../terminal/notation/record-json.ts";
+import { grouped, printWarning } from "../../terminal/terminal.ts";
 import { type PlaceFlags, placeFlagsOf } from "../hints.ts";
+import { MergedKeys } from "./merged-keys.ts";
 
 /** OLD DATA 0.7: its exports have tombstones as empty values. */
 const OLD_TOMBSTONE =
@@ -12,11 +14,16 @@ const OLD_TOMBSTONE =
 const CHOICES =
   "pass --partition-by key if the export had another number of partitions, or --partition-by line if it had as many, and its producers name partitions or use librdkafka";
 
-export const OUTDATED =
-  "would replace a newer value of its key, which the export has in another partition: sort all lines with `jq -cs 'sort_by(.time, .ts)[]'`, and import them again";
+const SORT = "sort all lines with `jq -cs 'sort_by(.time, .ts)[]'`, and import them again";
 
-const KEYS_BYTES_MAX = 32 * 1024 * 1024;
-const KEY_OVERHEAD_BYTES = 160;
+export const OUTDATED: string = `would replace a newer value of its key, which the export has in another partition: ${SORT}`;
+
+function warnOfFullCheck(keys: number): void {
+  printWarning([
+    `the check for old values is full after ${grouped(keys)} keys`,
+    `A later key that the export has in several partitions may get its older value. To be sure, ${SORT}.`,
+  ]);
+}
 
 export interface ChoiceFlags extends PlaceFlags {
   readonly partitionBy?: "line" | "key";
@@ -40,7 +47,7 @@ export async function loadPartitionChoice(
   // producers append later may be in another partition: out of order, or not replacing an old value.
   const mustAgree = flags.partitionBy === undefined;
   const isMerging = given !== undefined || flags.partitionBy === "key" || count === 1;
-  const keys = isCompacted && isMerging ? new MergedKeys() : null;
+  const keys = isCompacted && isMerging ? new MergedKeys(warnOfFullCheck) : null;
   return (record) => {
     const { partition, key, value, isNull } = record;
     if (isCompacted && value.length === 0 && isNull === undefined) return OLD_TOMBSTONE;
@@ -54,25 +61,4 @@ export async function loadPartitionChoice(
     if (ofKey === partition) return partition;
     return `names partition ${partition}, but its key selects ${ofKey} in ${topic}: ${CHOICES}`;
   };
-}
-
-/**
- * Finds keys that the export has in several partitions, as after its topic got more of them. It
- * remembers only the first keys, because such a change moves a large share of all keys.
- */
-class MergedKeys {
-  readonly #last = new Map<string, readonly [partition: number, timeMs: number]>();
-  #bytes = 0;
-
-  /** Whether the record would replace a newer one that came from another partition. */
-  isOutdated({ key, partition = 0, createdMs }: PlacedRecord): boolean {
-    if (key == null || createdMs === undefined) return false;
-    const name = Buffer.from(key).toString("latin1");
-    const last = this.#last.get(name);
-    if (last === undefined) this.#bytes += name.length + KEY_OVERHEAD_BYTES;
-    else if (last[0] !== partition && last[1] > createdMs) return true;
-    if (last !== undefined || this.#bytes <= KEYS_BYTES_MAX)
-      this.#last.set(name, [partition, createdMs]);
-    return false;
-  }
 }

@@ -2,11 +2,12 @@
 
 import type { ReadRecord } from "../../client/client.ts";
 import { EMPTY_BYTES } from "../../core/base/encoding/bytes.ts";
+import { visible, visibleLines } from "../../core/base/encoding/visible-text.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { BYTE_ORDER_MARK, parseLineHeaders } from "../../terminal/notation/lines.ts";
 import { jsonOf } from "../../terminal/notation/record-json.ts";
 import { separatorOf, unescaped } from "./escapes.ts";
-import { around } from "./lines.ts";
 
 export interface FormatFlags {
   readonly topic?: string;
@@ -15,42 +16,86 @@ export interface FormatFlags {
   readonly format?: string;
 }
 
+/**
+ * Where the output goes. A "file" is complete when the command ends. A "stream" is read while it grows,
+ * or is continued by the next run.
+ */
+export type Destination = "terminal" | "file" | "stream";
+
 export type Formatter = (record: ReadRecord, to: { add(piece: Uint8Array): void }) => void;
-type Field = (record: ReadRecord, topic: string) => Uint8Array | string | number;
+type Field = (record: ReadRecord, topic: string) => Uint8Array | string;
+
+const VALUE: Field = ({ value }) => value;
 
 /** kcat's letters, and rpk's for the value. */
 const FIELDS: Readonly<Record<string, Field>> = {
-  "%s": ({ value }) => value,
-  "%v": ({ value }) => value,
-  "%S": ({ value }) => value.length,
+  "%s": VALUE,
+  "%v": VALUE,
+  "%S": ({ value }) => `${value.length}`,
   "%k": ({ key }) => key ?? "",
-  "%K": ({ key }) => key?.length ?? -1,
+  "%K": ({ key }) => `${key?.length ?? -1}`,
   "%h": ({ headers = [] }) =>
     headers.map(({ name, value }) => `${name}=${Buffer.from(value)}`).join(),
   "%t": (_, topic) => topic,
-  "%p": ({ partition }) => partition ?? 0,
-  "%o": ({ offset }) => offset,
-  "%T": ({ timestampMs }) => timestampMs,
+  "%p": ({ partition }) => `${partition ?? 0}`,
+  "%o": ({ offset }) => `${offset}`,
+  "%T": ({ timestampMs }) => `${timestampMs}`,
   "%%": () => "%",
 };
 
-export function formatterOf({ topic, json, keySeparator, format }: FormatFlags): Formatter {
-  if (json === true) return (record, to) => to.add(Buffer.from(`${jsonOf(record)}\n`));
-  if (format !== undefined) return templateOf(format, topic ?? DEFAULT_TOPIC);
+const [LF, CRLF] = [Buffer.from("\n"), Buffer.from("\r\n")];
+
+type Show = (content: Uint8Array | string) => Uint8Array;
+
+/** How to write a record's value, and its other texts. Only a terminal acts on control characters. */
+interface Shows {
+  readonly value: Show;
+  readonly text: Show;
+}
+
+const asBytes: Show = (content) => (typeof content === "string" ? Buffer.from(content) : content);
+const EXACT: Shows = { value: asBytes, text: asBytes };
+const VISIBLE: Shows = {
+  value: (content) => Buffer.from(visibleLines(`${Buffer.from(content)}`)),
+  text: (content) => Buffer.from(visible(`${Buffer.from(content)}`)),
+};
+
+export function formatterOf(flags: FormatFlags, destination: Destination): Formatter {
+  const { topic = DEFAULT_TOPIC, json, keySeparator, format } = flags;
+  const shows = destination === "terminal" ? VISIBLE : EXACT;
+  if (format !== undefined) return templateOf(format, topic, shows);
+  if (json === true)
+    return (record, to) => {
+      to.add(shows.text(jsonOf(record)));
+      to.add(LF);
+    };
   const separator = keySeparator === undefined ? null : separatorOf(keySeparator);
+  return formatAsLines(separator, destination === "file", shows);
+}
+
+/**
+ * Each record ends its line. A file gets back the two ends of the text that `cairn produce` read: a byte
+ * order mark before its first record, and no line end after its last.
+ */
+function formatAsLines(separator: Buffer | null, isFile: boolean, shows: Shows): Formatter {
+  let isFirst = true;
+  let owesLineEnd = false;
   return ({ key = EMPTY_BYTES, value, headers = [] }, to) => {
-    const [before, after] = around(headers);
-    to.add(before);
+    const { end, hasMark } = parseLineHeaders(headers);
+    if (isFile && isFirst && hasMark) to.add(BYTE_ORDER_MARK);
+    if (owesLineEnd) to.add(LF);
+    isFirst = false;
+    owesLineEnd = isFile && end === "none";
     if (separator !== null) {
-      to.add(key);
+      to.add(shows.text(key));
       to.add(separator);
     }
-    to.add(value);
-    to.add(after);
+    to.add(shows.value(value));
+    if (!owesLineEnd) to.add(end === "crlf" ? CRLF : LF);
   };
 }
 
-function templateOf(format: string, topic: string): Formatter {
+function templateOf(format: string, topic: string, shows: Shows): Formatter {
   const pieces = format
     .split(/(%.?)/)
     .map((piece, nth) => (nth % 2 === 0 ? unescaped(piece) : FIELDS[piece]));
@@ -60,8 +105,9 @@ function templateOf(format: string, topic: string): Formatter {
   }
   return (record, to) => {
     for (const piece of pieces) {
-      const content = typeof piece === "function" ? piece(record, topic) : piece;
-      to.add(content instanceof Uint8Array ? content : Buffer.from(String(content)));
+      if (typeof piece !== "function") to.add(piece);
+      else if (piece === VALUE) to.add(shows.value(record.value));
+      else to.add(shows.text(piece(record, topic)));
     }
   };
 }

@@ -19,6 +19,8 @@ export interface ConsumeOptions {
    * a name that changes, such as that of a Deployment's pod. Default: none.
    */
   readonly instance?: string | undefined;
+  /** Begins the id of this member, which `cairn groups describe` shows. Default: none. */
+  readonly memberPrefix?: string | undefined;
   /** A process that sends nothing for this long loses its partitions. Default 30,000. */
   readonly sessionTimeoutMs?: number | undefined;
   /**
@@ -56,6 +58,7 @@ export interface ConsumeOptions {
 export const CONSUME_OPTIONS = [
   "from",
   "instance",
+  "memberPrefix",
   "sessionTimeoutMs",
   "rebalanceTimeoutMs",
   "batchTimeoutMs",
@@ -80,6 +83,7 @@ export function termsOf(
     group,
     topics,
     instance: maybeText(`${call}: instance`, options.instance) ?? null,
+    memberPrefix: maybeText(`${call}: memberPrefix`, options.memberPrefix) ?? "",
     sessionTimeoutMs: countOf("sessionTimeoutMs") ?? 30_000,
     rebalanceTimeoutMs,
     batchTimeoutMs: atLeast(

@@ -16,6 +16,7 @@ import type {
 export interface MemberTerms {
   readonly group: string;
   readonly instance: string | null;
+  readonly memberPrefix?: string;
   readonly topics: readonly string[];
   readonly sessionTimeoutMs: number;
   readonly rebalanceTimeoutMs: number;
@@ -78,7 +79,7 @@ export class GroupSession {
     // The server also removes a member that has not heard its request to give up a partition.
     const timeoutMs = Math.min(sessionTimeoutMs, rebalanceTimeoutMs);
     this.#leaseMs = LEASE_SHARE * timeoutMs;
-    this.#id = { group, member: crypto.randomUUID(), instance };
+    this.#id = { group, member: this.#drawId(), instance };
     this.#isEnded = this.#run();
   }
 
@@ -207,8 +208,12 @@ export class GroupSession {
     this.#suspend(`${why}; the leader is out of reach, or the event loop was blocked`);
   }
 
+  #drawId(): string {
+    return `${this.#terms.memberPrefix ?? ""}${crypto.randomUUID()}`;
+  }
+
   #startAnew(why: string): void {
-    this.#id = { ...this.#id, member: crypto.randomUUID() };
+    this.#id = { ...this.#id, member: this.#drawId() };
     this.#last = null;
     this.#suspend(why);
   }

@@ -47,7 +47,14 @@ type Fields = Readonly<Record<string, unknown>>;
 /** A record to append, and the partition that its line names. */
 export type PlacedRecord = RecordToAppend & { readonly partition?: number };
 
-const ISO_TIME = /^[+\d][\d-]+T[\d:.]+(Z|[+-]\d\d:\d\d)$/;
+/** A date, a time, and the hours and minutes of its zone. Without a zone a time is ambiguous. */
+const ZONED_TIME = /^([+\d][\d-]+)[T ]([\d:.]+) ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)$/i;
+
+/** Reads ISO 8601, and the forms that databases and `date` print. NaN for any other text. */
+function parseTime(text: string): number {
+  const [, date, time, hours = "+00", minutes = "00"] = ZONED_TIME.exec(text) ?? [];
+  return date === undefined ? Number.NaN : parseDate(`${date}T${time}${hours}:${minutes}`);
+}
 
 /** The fields that a line may have; `offset` is ignored. Any other would be lost, so it is refused. */
 const KNOWN = [
@@ -82,8 +89,7 @@ export function recordOfJson(line: Uint8Array): PlacedRecord | string {
     headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
   }
   const { isNull, time, partition } = fields;
-  const timeMs =
-    time !== undefined && ISO_TIME.test(String(time)) ? parseDate(String(time)) : undefined;
+  const timeMs = time === undefined ? undefined : parseTime(String(time));
   if (time !== undefined && !isCount(timeMs)) return 'needs "time" like 2026-01-31T12:00:00Z';
   if (partition !== undefined && !isCount(partition)) return 'needs a whole number as "partition"';
   const { createdMs = timeMs } = fields;

@@ -67,13 +67,13 @@ test("an append waits for an election, and gets 503 without a quorum", async () 
   const [at, other] = nodes.followers as [Member, Member];
   nodes.crash(nodes.leader);
   nodes.wait(1);
-  const posted = ["/", "/topics/orders/records"].map((path) =>
+  const posted = ["/", "/topics/orders/records?format=base64"].map((path) =>
     cluster.post(path, text("x"), { at }),
   );
   expect((await Promise.all(posted)).map(({ json }) => json.offset)).toEqual([0, 0]);
   nodes.crash(other);
   nodes.wait(5000);
-  for (const path of ["/", "/topics/orders/records"]) {
+  for (const path of ["/", "/topics/orders/records?format=base64"]) {
     const { status, headers } = await cluster.post(path, text("y"), { at });
     expect([status, headers.get("retry-after")]).toEqual([503, "1"]);
   }

@@ -293,6 +293,15 @@ describe("a full table", () => {
   });
 });
 
+test("a single record may have a key, too", async () => {
+  const { cluster } = await start();
+  const post = () =>
+    cluster.post("/topics/t/records?format=text", { record: { value: "v" } }, keyed("k"));
+  expect([(await post()).json, (await post()).json]).toEqual(
+    Array(2).fill({ partition: 0, offset: 0 }),
+  );
+});
+
 test.each([
   ["values", "", "1 to 255 bytes, this one has 0"],
   ["values", "k".repeat(256), "this one has 256"],

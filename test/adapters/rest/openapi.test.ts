@@ -8,11 +8,11 @@ import { z } from "zod";
 import { ACCESS } from "../../../src/api/service/access.ts";
 import { RestCluster } from "./rest-cluster.ts";
 
-type Schema = { properties?: object; enum?: string[]; type?: string };
+type Schema = { properties?: object; enum?: string[]; type?: string; $ref?: string };
 type Content = Record<string, { schema?: object }>;
 
 interface Operation {
-  parameters: { name: string; in: string; schema: Schema }[];
+  parameters: { name: string; in: string; required?: boolean; schema: Schema }[];
   requestBody?: { content: Content };
   responses: Record<string, { content: Content }>;
 }
@@ -24,34 +24,39 @@ interface Document {
 
 const header = { name: "h", value: "", isNull: true };
 const record = { value: "AA==", key: "/w==", headers: [header], isNull: false, createdMs: 1 };
-const BODIES: Record<string, readonly object[]> = {
-  post: [
-    { record },
-    { records: [record, { ...record, format: "text", offset: 1, timestampMs: 1 }] },
-  ],
-  get: [{ offset: 0 }],
-};
+const BODIES = [
+  { record },
+  { records: [record, { ...record, format: "text", offset: 1, timestampMs: 1 }] },
+];
 
 async function start() {
   const cluster = new RestCluster();
   await cluster.create("t");
-  for (const path of ["/", "/topics/t/records"]) await cluster.post(path, { record });
+  for (const path of ["/", "/topics/t/records?format=base64"]) await cluster.post(path, { record });
   const document: Document = (await cluster.get("/openapi.json")).json;
   const operations = Object.entries(document.paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => ({ path, method, ...operation })),
   );
   const check = (schema: object | undefined, value: unknown): void => {
-    const whole = JSON.stringify({ ...schema, $defs: document.components.schemas });
+    // Responses may get more fields later, but the document must have all that they have now.
+    const whole = JSON.stringify({ ...schema, $defs: document.components.schemas }, (_, part) =>
+      part?.properties ? { ...part, additionalProperties: false } : part,
+    );
     z.fromJSONSchema(JSON.parse(whole.replaceAll("#/components/schemas/", "#/$defs/"))).parse(
       value,
     );
   };
+  let calls = 0;
   /** Sends a request, and checks its answer against the document. */
   async function call(operation: (typeof operations)[number], query = "", body = "", headers = {}) {
     const path = operation.path.replace("{topic}", "t").replace("{offset}", "0");
-    const sent = request(await cluster.url(`${path}?${query}`), {
+    const isFormatDue = operation.parameters.some(
+      (each) => each.name === "format" && each.required,
+    );
+    const format = isFormatDue && !query.startsWith("format=") ? "&format=base64" : "";
+    const sent = request(await cluster.url(`${path}?${query}${format}`), {
       method: operation.method,
-      headers: { ...headers, "content-length": Buffer.byteLength(body) },
+      headers: { ...headers, "x-own": `own${++calls}`, "content-length": Buffer.byteLength(body) },
     });
     const [status, type, text] = await cluster.settle(
       once(sent.end(body), "response").then(async ([got]) => [
@@ -69,30 +74,33 @@ async function start() {
   return { cluster, document, operations, check, call };
 }
 
-test("the document has each route of the access table, and no other", async () => {
+test("the document has each route of the access table but the GET with a body, and no other", async () => {
   const { operations } = await start();
   const routes = operations.map(({ method, path }) => `${method.toUpperCase()} ${path}`);
   expect(routes.sort()).toEqual(
     Object.keys(ACCESS)
-      .filter((name) => name.includes(" "))
+      .filter((name) => name.includes(" ") && name !== "GET /")
       .sort(),
   );
 });
 
 test("the server takes each body and each value of each parameter, and answers as described", async () => {
-  const { operations, check, call } = await start();
+  const { document, operations, check, call } = await start();
   let count = 0;
   for (const operation of operations) {
-    const { method, path, parameters, requestBody } = operation;
-    const bodies = requestBody === undefined ? [] : (BODIES[method] ?? []);
+    const { path, parameters, requestBody } = operation;
+    const bodies = requestBody === undefined ? [] : BODIES;
     for (const body of bodies) {
-      check(Object.values(requestBody?.content ?? {})[0]?.schema, body);
+      const [type, { schema } = {}] = Object.entries(requestBody?.content ?? {})[0] ?? [];
+      check(schema, type === "application/json" ? body : JSON.stringify(body));
       expect((await call(operation, "", JSON.stringify(body))).status, path).toBe(200);
     }
     const body = JSON.stringify(bodies.at(-1)) ?? "";
     expect((await call(operation, "", body)).status, path).toBe(200);
     for (const { name, in: place, schema } of parameters.filter((each) => each.in !== "path")) {
-      for (const value of schema.enum ?? [schema.type === "string" ? `k${++count}` : "0"]) {
+      const text = name === "idempotencyHeader" ? "x-own" : `k${++count}`;
+      const { enum: values } = schema.$ref ? (document.components.schemas["Format"] ?? {}) : schema;
+      for (const value of values ?? [schema.type === "string" ? text : "0"]) {
         const [query, headers] = place === "query" ? [`${name}=${value}`] : ["", { [name]: value }];
         expect((await call(operation, query, body, headers)).status, `${path} ${name}`).toBe(200);
       }
@@ -111,8 +119,8 @@ test("the server knows no parameter and no field that the document lacks", async
     ]);
   }
   for (const [name, record] of Object.entries({
-    NewRecord: { x: 1 },
-    Header: { headers: [{ x: 1 }] },
+    RecordToAppend: { x: 1 },
+    HeaderToAppend: { headers: [{ x: 1 }] },
   })) {
     const { message } = (await cluster.post("/", { record })).json.error;
     const fields = Object.keys(document.components.schemas[name]?.properties ?? {});

@@ -49,8 +49,8 @@ test("any record has the same JSON alone and as a line", async () => {
       await alone.writer.answer(record);
       expect(JSON.parse(await alone.text())).toEqual({ record: asJson(record) });
       expect(alone.headers.get("content-length")).toBe(Buffer.byteLength(await alone.text()));
-      await lines.writer.write([record, record]);
-      lines.writer.end();
+      await lines.writer.writeLines([record, record]);
+      lines.response.end();
       const parsed = (await lines.text()).split("\n").map((line) => line && JSON.parse(line));
       expect(parsed).toEqual([asJson(record), asJson(record), ""]);
     }),
@@ -86,7 +86,7 @@ test.each(["text", "json"] as const)(
 
 test("the writing ends when the client has gone", async () => {
   const { writer, response } = slowResponse();
-  const writing = writer.write([large]);
+  const writing = writer.writeLines([large]);
   response.destroy();
   await expect(writing).resolves.toBeUndefined();
 });

@@ -172,9 +172,9 @@ describe("a topic", () => {
     const append = (path: string) =>
       ask(desk, "POST", path, { body: JSON.stringify({ record }) }).then(({ json }) => json);
     const partition = partitionOfKey(Buffer.from("ann"), 3);
-    expect(await append("/topics/orders/records")).toEqual({ partition, offset: 0 });
-    expect(await append("/topics/orders/records")).toEqual({ partition, offset: 1 });
-    expect(await append("/topics/orders/records?partition=7")).toMatchObject({
+    expect(await append("/topics/orders/records?format=base64")).toEqual({ partition, offset: 0 });
+    expect(await append("/topics/orders/records?format=base64")).toEqual({ partition, offset: 1 });
+    expect(await append("/topics/orders/records?format=base64&partition=7")).toMatchObject({
       error: { reason: "UNKNOWN_PARTITION" },
     });
     const place = `?partition=${partition}`;
@@ -268,7 +268,7 @@ describe("the book's first chapter", () => {
     ["GET", "/records/x", "", "offset:"],
     ["GET", "/records/99999999999999999", "", "offset:"],
     ["GET", "/records?from=-1", "", "from:"],
-    ["GET", "/records?limit=1000001", "", "limit:"],
+    ["GET", "/records?limit=9007199254740992", "", "limit:"],
     ["GET", "/records?form=1", "", "form: no such parameter"],
   ])("answers 400 to %s %s with %s", async (method, path, body, message) => {
     const got = await ask(await start(), method, path, { body });
@@ -496,17 +496,18 @@ describe("a limit", () => {
     await hanging;
   });
 
-  test("on connections drops the next one", async () => {
+  test("on connections answers the next one with 429, until a place is free", async () => {
     const desk = await start({ connectionsMax: 1 });
     const first = new Agent({ keepAlive: true });
     await once(
       httpsRequest({ ...optionsFor(desk, "root"), path: "/records", agent: first }).end(),
       "response",
     );
-    await expect(ask(desk, "GET", "/records")).rejects.toThrow();
+    expect((await ask(desk, "GET", "/records")).status).toBe(429);
     await until(() => notices.length > 0);
     expect(notices[0]?.facts["why"]).toBe("more than 1 connections of REST clients");
     first.destroy();
+    await expect.poll(async () => (await ask(desk, "GET", "/records")).status).toBe(200);
   });
 
   test("on a connection's age closes it after the answer", async () => {
@@ -634,7 +635,7 @@ describe("HTTP", () => {
         partitions: 1,
         settings: {},
       });
-      await ask(desk, "POST", "/topics/a/records", { body });
+      await ask(desk, "POST", "/topics/a/records?format=base64", { body });
       const fresh = await get(etag);
       etag = fresh.headers.etag ?? "";
       expect([fresh.status, (await get(etag)).status]).toEqual([200, 304]);

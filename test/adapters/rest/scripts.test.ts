@@ -2,7 +2,10 @@
 
 import { describe, expect, test, vi } from "vitest";
 import { BATCH_RECORDS_MAX } from "../../../src/adapters/rest/rest-requests.ts";
+import { parserOf } from "../../../src/cli/records/record-input.ts";
+import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
 import { partitionOfKey } from "../../../src/core/base/partitioner.ts";
+import { type Line, LineSplitter } from "../../../src/terminal/notation/lines.ts";
 import { RestCluster } from "./rest-cluster.ts";
 
 const RECORDS = "/topics/t/records";
@@ -29,7 +32,7 @@ describe("a batch", () => {
 
   test("without keys stays together, and the next one goes to the next partition", async () => {
     const cluster = await start(2);
-    for (const body of ["a\nb", "c\r\n\nd\n"])
+    for (const body of ["a\nb", "c\r\nd\n"])
       await cluster.post("/topics/t/values?split=lines", body);
     const stored = [await cluster.values("t", 0), await cluster.values("t", 1)];
     expect(stored.map(String).sort()).toEqual(["a,b", "c,d"]);
@@ -98,11 +101,50 @@ describe("a value", () => {
     expect(json.record).toMatchObject({ value: body.toBase64(), key: btoa("\xc3\xa9") });
   });
 
+  test("needs no format in the query if its record names one", async () => {
+    const cluster = await start();
+    await cluster.post(RECORDS, { record: { value: "paid", format: "text" } });
+    expect(await cluster.values("t")).toEqual(["paid"]);
+  });
+
+  test("keeps the headers of a webhook, whose repeat may have another signature", async () => {
+    const cluster = await start();
+    const query = "keepHeaders=Webhook-Id,Signature,Absent&idempotencyHeader=Webhook-Id";
+    const post = (body: string, signature: string) =>
+      cluster.post(`/topics/t/values?${query}`, body, {
+        headers: { "webhook-id": "17", signature, other: "x" },
+      });
+    const replies = [await post("a", "t=1"), await post("a", "t=2"), await post("b", "t=3")];
+    expect(replies.map(({ status }) => status)).toEqual([200, 200, 422]);
+    const headers = [
+      { name: "Webhook-Id", value: "17" },
+      { name: "Signature", value: "t=1" },
+    ];
+    expect((await cluster.get(`${RECORDS}?format=text`)).lines).toMatchObject([{ headers }]);
+  });
+
+  test("is a line as `cairn produce` reads it, also in a long file from Windows", async () => {
+    const cluster = await start();
+    const values = ['{"id":1}', "", "é".repeat(20_000), "last"];
+    const file = new TextEncoder().encode(`\ufeff${values.join("\r\n")}`);
+    await cluster.post("/topics/t/values?split=lines", file);
+    const { lines } = await cluster.get(`${RECORDS}?format=text`);
+    expect(lines.map(({ value }) => value)).toEqual(values);
+    const splitter = new LineSplitter(file.length);
+    const produced = [...splitter.push(file), splitter.finish() as Line].map(parserOf({}));
+    expect(produced).toEqual(
+      lines.map(({ value, headers }) => ({
+        value: encodeUtf8(value),
+        headers: headers.map(({ name, value }: never) => ({ name, value: encodeUtf8(value) })),
+      })),
+    );
+  });
+
   test("that does not fit the format names its own, and can be appended again", async () => {
     const cluster = await start();
     const values = ["[1]", "plain", "null", "", "\xff"].map(btoa);
     const records = [...values, null].map((value) => ({ value }));
-    await cluster.post(RECORDS, { records });
+    await cluster.post(`${RECORDS}?format=base64`, { records });
     const { lines } = await cluster.get(`${RECORDS}?format=json`);
     expect(lines.map(({ value, format }) => [value, format])).toEqual([
       [[1], undefined],
@@ -119,7 +161,9 @@ describe("a value", () => {
 
   test.each([
     ["records?format=xml", { record: {} }, "format: expected base64 or text or json"],
-    ["records", { record: { value: "hello" } }, "add ?format=text"],
+    ["records", { record: { value: "paid" } }, "record.value: needs a format"],
+    ["records", { records: [{ key: "10000017", value: null }] }, "records[0].key: needs a format"],
+    ["records?format=base64", { record: { value: "hello" } }, "add ?format=text"],
     ["records?format=text", { records: [{}, { value: 1 }] }, "records[1].value: expected a string"],
     ["records?format=text", { record: { value: "\ud800" } }, "Unicode"],
     ["records?format=json", { record: { key: 7 } }, "record.key: expected a string"],
@@ -127,6 +171,10 @@ describe("a value", () => {
     ["records", { record: {}, records: [{}] }, 'or {"records"'],
     ["records", '{"record":{"value":"","value":""}}', "record.value: given more than once"],
     ["values", "", "the body is empty"],
+    ["values?split=lines", Buffer.from("\ufeffa\r\nb", "utf16le"), "is in UTF-16"],
+    ["values?split=lines", "a\rb\r", "end with carriage returns"],
+    ["values?keepHeaders=a,,b", "x", "keepHeaders: expected names"],
+    ["values?idempotencyHeader=Webhook-Id", "x", "the request has no header Webhook-Id"],
     ["values?key=", "x", "key: it is empty"],
     ["values?key=%ff", "x", "key: expected UTF-8"],
     ["values?split=words", "x", "split: expected lines"],

@@ -58,7 +58,9 @@ test("single records, REST's pages, Read and ReadStream pass over what is hidden
         consistency: "local",
         endOffset: null,
       }) as const;
-    expect(await run(service.consumeStream(root, 0, { write }, 9, topic))).toBeNull();
+    expect(
+      await run(service.consumeStream(root, 0, { write }, { limit: 9, endOffset: 99 }, topic)),
+    ).toBeNull();
     expect(
       await run(
         service.readStream(

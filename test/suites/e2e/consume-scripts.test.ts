@@ -1,10 +1,12 @@
 // `cairn consume` in scripts, against a node without TLS: where it stops, and how it finds the node.
 
+import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import type { Readable } from "node:stream";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../../../src/exports/testing.ts";
-import { cairn, mainFile, repository, shell, useFolder, useProgram } from "./program.ts";
+import { cairn, mainFile, repository, shell, start, useFolder, useProgram } from "./program.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -116,6 +118,87 @@ test("a group that stops at a time skips no record", async () => {
   await appendAged("late", { a: 5, b: 1, c: 4 });
   expect(await consume("-t late --group hourly --until 2h")).toBe("a");
   expect(await consume("-t late --group hourly --until end")).toBe("bc");
+});
+
+test("a record from the future counts by the time of its append", async () => {
+  const beforeAppend = new Date(Date.now() - 1000).toISOString();
+  await appendAged("tills", { a: 5, b: -9000, c: 4 });
+  expect(await consume(`-t tills --group settled --until ${beforeAppend}`)).toBe("a");
+  const afterAppend = new Date(Date.now() + 1).toISOString();
+  expect(await consume(`-t tills --group settled --until ${afterAppend}`)).toBe("bc");
+});
+
+test("an export stops before an open transaction, says so, and the next one continues there", async () => {
+  await appendAged("held", { a: 1 });
+  await client.transaction(async (tx) => {
+    await tx.topic("held").append([{ value: "b" }]);
+    await appendAged("held", { c: 1 });
+    expect(await run("consume -t held --group waits --until end")).toMatchObject({
+      code: 0,
+      stdout: "a\n",
+      stderr: expect.stringContaining("holds back held/0 at offset 1"),
+    });
+  });
+  expect(await consume("-t held --group waits --until end")).toBe("bc");
+});
+
+test("an export fails if another one has moved the group meanwhile", async () => {
+  await client.createTopic("nightly");
+  const append = (count: number) =>
+    client.topic("nightly").append(Array(count).fill({ value: "x".repeat(9000) }));
+  const line = "consume -t nightly --group cron --until end";
+  await append(100);
+  const slow = start(line.split(" "), { cwd, env });
+  await once(slow.child.stdout as Readable, "data");
+  slow.child.stdout?.pause();
+  await append(1);
+  expect((await run(line)).code).toBe(0);
+  slow.child.stdout?.resume();
+  const stderr = expect.stringContaining("has moved the group cron");
+  expect(await slow.ended).toMatchObject({ code: 1, stderr });
+  expect(await client.group("cron").committed("nightly")).toEqual([101]);
+});
+
+test("a group's records are not taken from a program unasked, also if it joins later", async () => {
+  await client.createTopic("bills", { partitions: 2 });
+  const group = client.group("billing");
+  const line = "consume -t bills --group billing";
+  const countMembers = async () => (await group.describe().catch(() => null))?.members.length;
+  const early = [0, 1].map(() => start(line.split(" "), { cwd, env }));
+  onTestFinished(() => early.forEach(({ child }) => void child.kill()));
+  await expect.poll(countMembers).toBe(2);
+  early[1]?.child.kill();
+  expect((await early[1]?.ended)?.code).toBe(0);
+
+  const [billed, stop] = [[] as string[], new AbortController()];
+  const working = group.work("bills", (record) => void billed.push(record.text()), {
+    signal: stop.signal,
+  });
+  await expect.poll(countMembers).toBe(2);
+  const refused = { code: 64, stdout: "", stderr: expect.stringContaining("a program runs as") };
+  expect(await run(line)).toMatchObject(refused);
+  for (const partition of [0, 1])
+    await client.topic("bills").append([{ value: `${partition}` }], { partition });
+  expect(await early[0]?.ended).toMatchObject(refused);
+  await expect.poll(() => billed.toSorted()).toEqual(["0", "1"]);
+
+  const asked = start(`${line} --yes --count 1`.split(" "), { cwd, env });
+  await expect.poll(countMembers).toBe(2);
+  for (const partition of [0, 1])
+    await client.topic("bills").append([{ value: "x" }], { partition });
+  expect(await asked.ended).toMatchObject({ code: 0, stdout: "x\n" });
+  stop.abort();
+  await working;
+});
+
+test("a resumed import still finds an old value of a key from the lines that it skips", async () => {
+  await client.createTopic("prices", { settings: { cleanup: "compact" } });
+  const input = [2, 1]
+    .map((nth) => `{"partition":${nth},"createdMs":${nth},"key":"ann","value":"${nth}"}\n`)
+    .join("");
+  const words = "produce -t prices --from-json --from-line 2".split(" ");
+  const stderr = expect.stringContaining("line 2 would replace a newer value");
+  expect(await cairn(words, { cwd, env, input })).toMatchObject({ code: 1, stderr });
 });
 
 test("an export commits nothing if its reader leaves or its output fails", async () => {

@@ -26,6 +26,8 @@ export interface SpreadRequest
   readonly topic: TopicTarget;
   readonly records: readonly NewRecord[];
   readonly idempotencyKey?: string | undefined;
+  /** What a repeat with the key must have, if that is less than `records`. */
+  readonly comparedRecords?: readonly NewRecord[];
   /** A follower passes the records to the leader, and waits for one during an election. */
   readonly mayForward?: true;
 }
@@ -88,7 +90,7 @@ export class SpreadAppends {
   }
 
   async append(caller: Caller, given: SpreadRequest): Promise<SpreadResult> {
-    const { idempotencyKey: key, topic, ...rest } = given;
+    const { idempotencyKey: key, topic, comparedRecords, ...rest } = given;
     const whole = factsOf(given.records);
     const bytes = whole.totalBytes + RECORD_OBJECT_BYTES * whole.count;
     const fault =
@@ -108,7 +110,10 @@ export class SpreadAppends {
         topic: layout.id === 0 ? topic : { id: layout.id, ...topic },
         whole,
       };
-      if (key !== undefined) return await this.#appendOnce(caller, request, layout, key);
+      if (key !== undefined) {
+        const compared = comparedRecords?.map(withEmptyAsData) ?? request.records;
+        return await this.#appendOnce(caller, request, layout, key, compared);
+      }
       return await this.#send(caller, request, split(request, layout.partitions, this.#turn++));
     } finally {
       this.#bytes -= bytes;
@@ -131,11 +136,12 @@ export class SpreadAppends {
     request: ServiceAppend,
     { id, partitions }: Layout,
     key: string,
+    compared: readonly NewRecord[],
   ): Promise<SpreadResult> {
     const { sha256 } = this.#ports;
     assert(sha256 !== undefined, "a service that gets idempotency keys can hash them");
     const place = { id, partition: request.topic?.partition ?? null };
-    const hashes = new RequestHashes(sha256, key, place, request.records);
+    const hashes = new RequestHashes(sha256, key, place, compared);
     const planned = split(request, partitions, hashes.turn);
     if (planned.length > 1 && request.expectedEndOffset !== null)
       return { parts: [], fault: SEVERAL_ENDS };

@@ -153,7 +153,11 @@ const PATHS: Readonly<Record<string, readonly [path: string, body: string, row: 
   "GET /records": ["/records?limit=1", "", TO_CONSUME],
   "GET /records/{offset}": ["/records/0", "", TO_CONSUME],
   "GET /topics": ["/topics", "", TO_DESCRIBE],
-  "POST /topics/{topic}/records": ["/topics/default/records", JSON.stringify(RECORD), TO_PRODUCE],
+  "POST /topics/{topic}/records": [
+    "/topics/default/records?format=base64",
+    JSON.stringify(RECORD),
+    TO_PRODUCE,
+  ],
   "POST /topics/{topic}/values": ["/topics/default/values", "x", TO_PRODUCE],
   "GET /openapi.json": ["/openapi.json", "", TO_DESCRIBE],
   "GET /topics/{topic}/records": ["/topics/default/records?limit=1", "", TO_CONSUME],

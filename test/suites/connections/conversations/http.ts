@@ -19,7 +19,7 @@ export async function rest(stage: Stage): Promise<Target> {
   const proxy = await stage.proxy();
   const agent = await loneAgent(stage, await freePort(), [`--rest-addr=127.0.0.1:${proxy.target}`]);
   const login = loginHeaders(stage);
-  const append = request("POST /topics/live/records", login, {
+  const append = request("POST /topics/live/records?format=base64", login, {
     record: { value: LARGE.toString("base64") },
   });
   const readAll = request(`GET /topics/backlog/records?limit=${BACKLOG_RECORDS}`, login);

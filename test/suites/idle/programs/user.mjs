@@ -112,7 +112,7 @@ const WRITERS = {
     return async (value) => {
       const body = JSON.stringify({ record: { value: btoa(value) } });
       for (let nth = 0; ; nth++, await sleep(100)) {
-        const url = `https://${addresses[nth % addresses.length]}/topics/${topic}/records`;
+        const url = `https://${addresses[nth % addresses.length]}/topics/${topic}/records?format=base64`;
         const sent = request(url, { method: "POST", agent }).end(body);
         const [response] = await once(sent, "response").catch((error) => {
           if (sent.reusedSocket || error.code !== "ECONNRESET") throw error;

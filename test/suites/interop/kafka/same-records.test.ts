@@ -134,7 +134,7 @@ async function writeEveryWay(
       createdMs,
       headers: headers.map(({ name, value }) => ({ name, ...json(value) })),
     };
-    await https(`${rest}/topics/${topic}/records`, JSON.stringify({ record }));
+    await https(`${rest}/topics/${topic}/records?format=base64`, JSON.stringify({ record }));
   }
 }
 

@@ -1,7 +1,7 @@
-// Converts a text to records and back, byte for byte. A line is a record, without its newline. A
-// header says how a line ended if that was not a newline alone, and whether a byte order mark stood
-// before it, as Windows writes them. So `produce < a; produce < b` reads back as `cat a b`, and no
-// record has characters that belong to the file.
+// Splits a text into records, for `cairn produce` and REST. A line is a record, without its newline.
+// A header says how a line ended if that was not a newline alone, and whether a byte order mark stood
+// before it, as Windows writes them. So no record has characters that belong to the file, and
+// `cairn consume` can write the file back.
 
 import { concat } from "../../core/base/encoding/bytes.ts";
 
@@ -15,7 +15,7 @@ const MARK_HEADER = "cairn-byte-order-mark";
 
 const RETURN = 0x0d;
 const NEWLINE = 0x0a;
-const MARK = Uint8Array.of(0xef, 0xbb, 0xbf);
+export const BYTE_ORDER_MARK: Uint8Array = Uint8Array.of(0xef, 0xbb, 0xbf);
 
 export interface Line {
   /** A view of the chunk if possible, else a copy. Never written to again. */
@@ -24,9 +24,9 @@ export interface Line {
   readonly hasMark: boolean;
 }
 
-/** The text is not in UTF-8. Splitting it at newline bytes would cut its characters apart. */
-export class OtherEncoding extends Error {
-  override readonly name = "OtherEncoding";
+/** Newline bytes do not separate the lines of the text, so splitting it would give wrong records. */
+export class ForeignText extends Error {
+  override readonly name = "ForeignText";
 }
 
 export class LineTooLong extends Error {
@@ -54,7 +54,7 @@ export class LineSplitter {
     this.#bytesMax = bytesMax;
   }
 
-  /** The lines that end in `chunk`, which must not be written to again. Throws LineTooLong. */
+  /** The lines that end in `chunk`, which must not be written to again. Throws LineTooLong or ForeignText. */
   push(chunk: Uint8Array): Line[] {
     const lines: Line[] = [];
     let from = 0;
@@ -72,22 +72,28 @@ export class LineSplitter {
     return lines;
   }
 
-  /** The last line, if the text does not end with a newline. */
+  /** The last line, if the text does not end with a newline. Throws ForeignText. */
   finish(): Line | null {
     if (this.#held === 0) return null;
-    return this.#lineOf(this.#join(new Uint8Array(0)), false);
+    const last = this.#lineOf(this.#join(new Uint8Array(0)), false);
+    // Old Macs, and some spreadsheets, end lines with a carriage return alone.
+    if (this.#lines > 1 || last.bytes.indexOf(RETURN) === last.bytes.lastIndexOf(RETURN))
+      return last;
+    throw new ForeignText(
+      "the lines of the input end with carriage returns, which would make one record: `tr '\\r' '\\n'` makes them newlines",
+    );
   }
 
   #lineOf(whole: Uint8Array, hasNewline: boolean): Line {
-    const hasMark = this.#lines === 1 && MARK.every((byte, at) => whole[at] === byte);
+    const hasMark = this.#lines === 1 && BYTE_ORDER_MARK.every((byte, at) => whole[at] === byte);
     if (this.#lines === 1 && isUtf16(whole)) {
-      throw new OtherEncoding("the input is in UTF-16: `iconv -f utf-16 -t utf-8` converts it");
+      throw new ForeignText("the input is in UTF-16: `iconv -f utf-16 -t utf-8` converts it");
     }
     const isWindows = hasNewline && whole.at(-1) === RETURN;
     const isPlain = !hasMark && !isWindows;
     const bytes = isPlain
       ? whole
-      : whole.subarray(hasMark ? MARK.length : 0, whole.length - (isWindows ? 1 : 0));
+      : whole.subarray(hasMark ? BYTE_ORDER_MARK.length : 0, whole.length - (isWindows ? 1 : 0));
     return { bytes, end: hasNewline ? (isWindows ? "crlf" : "lf") : "none", hasMark };
   }
 
@@ -124,22 +130,16 @@ export function headersOf({ end, hasMark }: Line): readonly HeaderLike[] {
   return hasMark ? [{ name: MARK_HEADER, value: encoder.encode("utf-8") }, ...headers] : headers;
 }
 
-const ENDS: Readonly<Record<LineEnd, Uint8Array>> = {
-  lf: Uint8Array.of(NEWLINE),
-  crlf: Uint8Array.of(RETURN, NEWLINE),
-  none: new Uint8Array(0),
-};
+type Form = Omit<Line, "bytes">;
+const PLAIN: Form = { end: "lf", hasMark: false };
 
-type Around = readonly [before: Uint8Array, after: Uint8Array];
-const PLAIN: Around = [ENDS.none, ENDS.lf];
-
-/** What stands before and after a record's value in the text. */
-export function around(headers: readonly HeaderLike[]): Around {
+/** Reads what `headersOf` has written. */
+export function parseLineHeaders(headers: readonly HeaderLike[]): Form {
   if (headers.length === 0) return PLAIN;
   const hasMark = headers.some(({ name }) => name === MARK_HEADER);
   const header = headers.find(({ name }) => name === LINE_END_HEADER);
-  const end = header === undefined ? "lf" : new TextDecoder().decode(header.value);
-  return [hasMark ? MARK : ENDS.none, end === "crlf" || end === "none" ? ENDS[end] : ENDS.lf];
+  const end = header && new TextDecoder().decode(header.value);
+  return { end: end === "crlf" || end === "none" ? end : "lf", hasMark };
 }
 
 /**
