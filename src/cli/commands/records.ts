@@ -41,7 +41,7 @@ export function addProduce(root: Command): void {
       .addOption(rare("--from-line <N>", "resume at this line of the input, from 1"))
       .option("--json", "print one JSON object at the end"),
   )
-    .notes(`A line end of Windows and a byte order mark are kept in headers, not in the value.
+    .notes(`Line ends of Windows and a byte order mark go into headers, not into values.
 
 Example:
   echo 'ann:paid' | cairn produce --topic orders --key-separator :`)
@@ -86,9 +86,7 @@ export function addConsume(root: Command): void {
       )
       .addOption(rare("--yes", "with --group, take records even from a running program")),
   )
-    .notes(`A terminal gets control characters as text; a pipe or a file gets the exact bytes.
-
-Example:
+    .notes(`Example:
   cairn consume --topic orders --group export --until end --json > new.jsonl`)
     .action(async (flags) => (await import("../records/consume.ts")).runConsume(flags));
 }

@@ -162,8 +162,8 @@ test("both consoles act with the certificate of the profile", async () => {
 describe("consume", () => {
   test("follows new records until Ctrl-C, with exit code 0", async () => {
     const follower = start(["consume", "--follow"], options);
-    await follower.says(/last, without a newline$/);
-    await cairn(["produce"], { ...options, input: "\nand on\n" });
+    await follower.says(/last, without a newline\n$/);
+    await cairn(["produce"], { ...options, input: "and on\n" });
     await follower.says(/without a newline\nand on\n$/);
     follower.child.kill("SIGINT");
     expect(await follower.ended).toMatchObject({
