@@ -4,6 +4,7 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { replaceFiles } from "../adapters/disk/durable-files.ts";
+import { isEmptyDirectory } from "../backup/offline/new-directory.ts";
 import { isCount } from "../core/base/ids.ts";
 import { deletedBy, isClusterSetting } from "../core/entries/cluster-settings.ts";
 import {
@@ -51,7 +52,8 @@ export class AppliedValues {
 
 /** Says of each value in the configuration that a start would not apply, or by which it would delete. */
 export function* compareWithNote(config: AgentConfig): Generator<string> {
-  const note = readNote(config.dataDir);
+  // The note may have outlived its log.
+  const note = isEmptyDirectory(config.dataDir) ? null : readNote(config.dataDir);
   if (note === null) return;
   const values = listValues(config);
   for (const [key, value] of Object.entries(values)) {

@@ -1,6 +1,6 @@
 // A real agent whose file changes between its starts. test/sim/changed-settings.test.ts has clusters.
 
-import { writeFileSync } from "node:fs";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
@@ -54,6 +54,10 @@ test("a longer retention applies, and a shorter one is reported with its command
   expect((await run(`${AGENT} --check`)).stderr).toContain(
     "=90d is no longer in the configuration",
   );
+
+  for (const name of readdirSync(path.join(cwd, "data")))
+    if (!name.startsWith(".")) rmSync(path.join(cwd, "data", name));
+  expect((await run(`${AGENT} --check`)).stderr).not.toContain("setting-");
 }, 120_000);
 
 test.each(["topics", "peers", "limits", "tags", "start-join-addrs", "kafka-listeners"])(
