@@ -92,8 +92,10 @@ export class Instance {
             silenceMs: SILENCE_MS,
             signal: new AbortController().signal,
             advanced: ({ topic, partition, from, end, records }) => {
-              if (records > 0)
-                this.#tell(`copies ${records} of ${topic}/${partition}, ${from} to ${end - 1}`);
+              if (records === 0 || process.isDead) return;
+              this.#tell(`copies ${records} of ${topic}/${partition}, ${from} to ${end - 1}`);
+              const fault = this.#takeDue("before-batch");
+              if (fault !== undefined) this.#begin(fault);
             },
             notice: (notice) => this.#noticed(notice),
           },
@@ -188,7 +190,7 @@ export class Instance {
     };
   }
 
-  /** `point` is the one before a request. */
+  /** `point` begins with "before", and also stands for the one after. */
   #takeDue(point: string | null): InstanceFault | undefined {
     const reached = this.#waiting.filter(
       ({ fault }) => fault.at.replace("after", "before") === point,

@@ -17,8 +17,8 @@ export interface PlannedTopic {
 export interface InstanceFault {
   readonly kind: "crash" | "freeze" | "late" | "late-crash" | "disconnect";
   readonly instance: number;
-  /** It strikes at once, or waits for the nth append or commit of a cursor. */
-  readonly at: "now" | "before-append" | "after-append" | "before-commit" | "after-commit";
+  /** It strikes at once, or waits for the nth such point. A question for the producer's count is an append, too. */
+  readonly at: "now" | "after-batch" | (typeof POINTS)[number];
   readonly nth: number;
   readonly forMs: number;
 }
@@ -33,6 +33,8 @@ export type Step =
   | { readonly kind: "back-up" | "restore" | "crash-leader"; readonly side: SideName }
   /** Deletes the copies of the topics that the mirror has stopped, as its messages advise. */
   | { readonly kind: "obey" }
+  /** Ends the faults so far, and waits until each topic is copied or stopped. */
+  | { readonly kind: "settle" }
   | { readonly kind: "wait"; readonly forMs: number };
 
 export interface MirrorPlan {
@@ -60,6 +62,7 @@ interface Draw extends Pick<MirrorPlan, "topics" | "instances"> {
   readonly topic: string;
 }
 
+const SETTLE: Step = { kind: "settle" };
 const wait = (forMs: number): Step => ({ kind: "wait", forMs });
 
 function write({ prng, topic }: Draw): Step {
@@ -97,24 +100,41 @@ const SCENES = {
   trim: (draw) => [
     write(draw),
     wait(draw.prng.pick([0, 600])),
+    ...(draw.prng.chance(1, 2) ? strikeAll(draw, { kind: "crash", at: "now", forMs: 300 }) : []),
+    write(draw),
     { kind: "trim", topic: draw.topic, count: draw.prng.below(3) },
+    write(draw),
+    SETTLE,
   ],
-  /** One instance has read records that the other finds trimmed. */
+  /** An append is late, and the instance that follows finds its records trimmed, and is struck too. */
   "trim-race": (draw) => {
     const { prng, topic } = draw;
-    const [first = 0, second = 0] = prng.shuffled([...draw.instances.keys()]);
+    const [first = 0, second = first] = prng.shuffled([...draw.instances.keys()]);
     const append: Step = { kind: "append", topic, count: prng.pick([1, 1, 2]) };
-    const kind = prng.pick(["late-crash", "freeze"] as const);
-    const forMs = prng.pick([300, 450, 900]);
+    const kind = first === second ? "late-crash" : prng.pick(["late-crash", "freeze"] as const);
+    const at = prng.pick(["after-commit", "after-commit", "before-append"] as const);
     return [
-      strike(draw, { kind: "crash", instance: second, at: "now", forMs: 300 }),
-      strike(draw, { kind, instance: first, at: "before-append", nth: 1, forMs }),
+      strike(draw, {
+        kind: "crash",
+        instance: second,
+        at: "now",
+        forMs: first === second ? 30 : 900,
+      }),
       append,
-      wait(100),
+      wait(600),
+      strike(draw, { kind, instance: first, at: "before-append", nth: 1, forMs: 1000 }),
+      append,
+      wait(60),
       { kind: "trim", topic, count: 0 },
       append,
-      strike(draw, { kind: "crash", instance: second, at: prng.pick(POINTS), forMs: 1000 }),
+      ...strikeAll(draw, {
+        kind: "crash",
+        at,
+        nth: at === "after-commit" ? prng.between(1, 3) : prng.between(4, 6),
+        forMs: 1000,
+      }),
       wait(1200),
+      SETTLE,
     ];
   },
   deletion: (draw) => [
@@ -130,12 +150,13 @@ const SCENES = {
     const { prng, topic } = draw;
     const [first = 0, second = 0] = prng.shuffled([...draw.instances.keys()]);
     return [
+      strike(draw, { kind: "freeze", instance: first, forMs: 1500 }),
       write(draw),
       wait(prng.pick([40, 100])),
-      strike(draw, { kind: "freeze", instance: first, at: "now", forMs: 1500 }),
       { kind: "delete-topic", topic, side: "target" },
       strike(draw, { kind: "crash", instance: second, nth: prng.between(1, 5), forMs: 2500 }),
       wait(2000),
+      SETTLE,
     ];
   },
   absence: (draw) => [
@@ -150,7 +171,7 @@ const SCENES = {
     ...(draw.prng.chance(1, 3)
       ? [{ kind: "keep-tombstones", topic: draw.topic, count: 0 } as const]
       : []),
-    wait(1500),
+    SETTLE,
   ],
   "interrupted-copy": (draw) => [
     { kind: "append", topic: draw.topic, count: 6 },
@@ -158,18 +179,28 @@ const SCENES = {
     { kind: "delete-topic", topic: draw.topic, side: "target" },
     ...strikeAll(draw, {
       kind: "crash",
-      at: "after-append",
-      nth: draw.prng.between(2, 6),
+      at: "after-batch",
+      nth: 1,
       forMs: EXPIRY_MS + 1000,
     }),
     wait(600),
     ...expireTombstones(draw),
-    wait(1500),
+    SETTLE,
   ],
   restore: (draw) => {
     const side = draw.prng.pick(SIDES);
     const between = [write(draw), strike(draw), write(draw), wait(draw.prng.pick([0, 600]))];
-    return [write(draw), { kind: "back-up", side }, ...between, { kind: "restore", side }];
+    const trim: Step[] = draw.prng.chance(1, 2)
+      ? [SETTLE, { kind: "trim", topic: draw.topic, count: 1 }]
+      : [];
+    return [
+      write(draw),
+      ...trim,
+      write(draw),
+      { kind: "back-up", side },
+      ...between,
+      { kind: "restore", side },
+    ];
   },
   "early-backup": ({ prng }) => [{ kind: "back-up", side: prng.pick(SIDES) }],
   "late-restore": ({ prng }) => [{ kind: "restore", side: prng.pick(SIDES) }],
@@ -212,8 +243,9 @@ export function drawMirrorPlan(seed: string, only?: Scene): MirrorPlan {
     "obey",
     ...(prng.chance(1, 2) ? TOMBSTONE_SCENES : []),
   ];
-  const scenes: Scene[] = isCalm || only ? ["writes", only ?? "writes"] : [...usual, ...chosen];
-  const steps = Array.from({ length: isCalm ? 24 : prng.between(4, 12) }, () => {
+  const scenes: Scene[] =
+    isCalm || only ? ["writes", only ?? "writes", only ?? "writes"] : [...usual, ...chosen];
+  const steps = Array.from({ length: isCalm ? 24 : only ? 4 : prng.between(4, 12) }, () => {
     const [scene, topic] = [prng.pick(scenes), prng.pick(topics)];
     const fits = !TOMBSTONE_SCENES.includes(scene) || topic.tombstoneMs === SHORT_TOMBSTONE_MS;
     return SCENES[fits ? scene : "fault"]({ prng, topics, instances, topic: topic.name });
@@ -224,7 +256,7 @@ export function drawMirrorPlan(seed: string, only?: Scene): MirrorPlan {
     topics,
     instances,
     name: prng.pick([null, "standby"]),
-    skipGaps: !isCalm && prng.chance(1, 2),
+    skipGaps: !isCalm && (only === "trim-race" || prng.chance(1, 2)),
     steps,
   };
 }

@@ -134,7 +134,10 @@ export class OperatedTopic {
   async delete(side: SideName): Promise<void> {
     const { name } = this.planned;
     if (name === DEFAULT_TOPIC) return;
-    if (side === "target") this.lostCopy();
+    if (side === "target") {
+      this.lostCopy();
+      this.checker.reported.clear();
+    }
     const deleted = this.#sides[side].client.deleteTopic(name);
     if ((await deleted.catch(nullIf("unknown-topic"))) === null) return;
     this.#witness.reach(`the ${side} deletes a topic`);

@@ -73,10 +73,7 @@ export class Operator {
     for (const topic of this.#topics.values()) await topic.create();
     for (const instance of this.#instances) instance.start();
     for (const step of this.#plan.steps) await this.#take(step);
-    this.#witness.tell("the faults end");
-    for (const instance of this.#instances) instance.heal();
-    await sleep(Math.max(...this.#instances.map(({ calmAtMs }) => calmAtMs)) - performance.now());
-    for (const topic of this.#topics.values()) await this.#awaitCopy(topic);
+    await this.#settle();
     for (const instance of this.#instances) instance.end();
     // Their last requests arrive meanwhile.
     await sleep(POLL_MS);
@@ -84,6 +81,7 @@ export class Operator {
   }
 
   async #take(step: Step): Promise<void> {
+    if (step.kind === "settle") return this.#settle();
     if (step.kind === "wait") return sleep(step.forMs);
     if ("instance" in step) return this.#instances[step.instance]?.strike(step);
     this.#witness.tell(`operator: ${Object.values(step).join(" ")}`);
@@ -108,6 +106,13 @@ export class Operator {
       default:
         return topic.write(step.kind, step.count);
     }
+  }
+
+  async #settle(): Promise<void> {
+    this.#witness.tell("the faults end");
+    for (const instance of this.#instances) instance.heal();
+    await sleep(Math.max(...this.#instances.map(({ calmAtMs }) => calmAtMs)) - performance.now());
+    for (const topic of this.#topics.values()) await this.#awaitCopy(topic);
   }
 
   async #delete(topic: OperatedTopic, side: SideName): Promise<void> {
@@ -200,7 +205,6 @@ export class Operator {
     for (const topic of renewed) {
       await topic.delete("target");
       topic.checker.causes.clear();
-      topic.checker.reported.clear();
     }
     await this.#mirrorOnce(renewed);
     this.#witness.reach("a stopped topic is copied again");
