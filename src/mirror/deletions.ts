@@ -6,7 +6,7 @@
 import type { TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../core/entries/topics.ts";
 import type { Positions } from "./positions.ts";
-import type { Session } from "./session.ts";
+import type { Completion, Session } from "./session.ts";
 
 /** How often within `tombstoneMs` a running mirror makes sure that its copy is complete. */
 const RENEWALS = 8;
@@ -15,19 +15,12 @@ const RENEW_MS_MIN = 100;
 /** It stores the time at most this often. */
 const STORE_MS_MIN = 1000;
 
-/** A time at which the copy lacked no tombstone, and how long the topic kept them then. */
-interface Completion {
-  readonly atMs: number;
-  readonly keptMs: number;
-}
-
 export class DeletionWatch {
   readonly #session: Session;
   readonly #positions: Positions;
   readonly #from: TopicDescription;
   readonly #keptMs: number;
-  /** When this process last found the copy complete, and when it stored that. */
-  #completeMs = -Infinity;
+  /** The last time that it has stored after `begin`. */
   #storedMs = -Infinity;
 
   constructor(session: Session, positions: Positions, from: TopicDescription) {
@@ -44,8 +37,9 @@ export class DeletionWatch {
 
   /** Notes that the target has all records that the source had at `atMs`. */
   async completed(atMs: number): Promise<void> {
-    this.#completeMs = atMs;
-    if (Math.abs(atMs - this.#storedMs) < STORE_MS_MIN) return;
+    const copy = this.#positions.prefix;
+    this.#session.completions.set(this.#from.name, { copy, atMs, keptMs: this.#keptMs });
+    if (Math.abs(atMs - this.#storedMs) < Math.max(this.everyMs, STORE_MS_MIN)) return;
     await this.#store(atMs);
     this.#storedMs = atMs;
   }
@@ -56,30 +50,41 @@ export class DeletionWatch {
     return Math.max(keptMs / RENEWALS, RENEW_MS_MIN);
   }
 
+  /** When this process last found the copy complete. */
+  get completeMs(): number {
+    return this.#known?.atMs ?? 0;
+  }
+
   get isDue(): boolean {
     if (this.#from.name === DEFAULT_TOPIC) return false;
-    return Math.abs(this.#session.clock.wallNow() - this.#completeMs) >= this.everyMs;
+    return Math.abs(this.#session.clock.wallNow() - this.completeMs) >= this.everyMs;
   }
 
   /**
    * When the copy was last complete, if later tombstones may be gone; else null. The source must have
    * described `topic` after the read that met a gap. At `emptyAtMs` the partition's copy had no keys.
    */
-  async findStaleTime(topic: TopicDescription, emptyAtMs: number): Promise<Date | null> {
+  async findStaleTime(topic: TopicDescription, emptyAtMs: number | null): Promise<Date | null> {
     if (this.#from.name === DEFAULT_TOPIC) return null;
     const keptNowMs = computeKeptMs(topic);
-    const own = { atMs: Math.max(this.#completeMs, emptyAtMs), keptMs: this.#keptMs };
-    // No tombstone has begun to expire while the topic was not compacted.
-    const plainMs = this.#session.uncompactedAtMs.get(this.#from.id) ?? -Infinity;
+    const { clock } = this.#session;
+    const own = [
+      this.#known ?? [],
+      emptyAtMs === null ? [] : { atMs: emptyAtMs, keptMs: this.#keptMs },
+    ].flat();
     const holds = ({ atMs, keptMs }: Completion) =>
-      atMs > -Infinity &&
-      this.#session.clock.wallNow() - (keptMs === Infinity ? Math.max(atMs, plainMs) : atMs) <=
-        Math.min(keptMs, keptNowMs);
-    if ([own, ...this.#stored].some(holds)) return null;
+      clock.wallNow() - atMs <= Math.min(keptMs, keptNowMs);
+    if ([...own, ...this.#stored].some(holds)) return null;
     // Another instance may have stored a later time.
     await this.#positions.reload();
     if (this.#stored.some(holds)) return null;
-    return new Date(Math.max(0, ...[own, ...this.#stored].map(({ atMs }) => atMs)));
+    return new Date(Math.max(0, ...[...own, ...this.#stored].map(({ atMs }) => atMs)));
+  }
+
+  /** What this process has found last. It is more recent than what it has stored. */
+  get #known(): Completion | null {
+    const known = this.#session.completions.get(this.#from.name);
+    return known?.copy === this.#positions.prefix ? known : null;
   }
 
   get #stored(): Completion[] {

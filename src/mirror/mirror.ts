@@ -6,9 +6,8 @@ import { onAbort } from "../client/abort-signals.ts";
 import type { CairnClient, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { type Clock, pause } from "./clock.ts";
-import { isCompacted } from "./deletions.ts";
 import { topicPrefix } from "./positions.ts";
-import { type MirrorOptions, openSession, type Session } from "./session.ts";
+import { type Described, type MirrorOptions, openSession, type Session } from "./session.ts";
 import { isOvertaken, MirrorError, mirrored, Side, type SideName } from "./side.ts";
 import { TopicCopy } from "./topic-copy.ts";
 
@@ -19,7 +18,7 @@ const REMIND_MS = 3_600_000;
 
 interface Job {
   /** The source's topic at the last poll. */
-  topic: TopicDescription;
+  polled: Described;
   /** The id of the target's topic. */
   targetId: number | undefined;
   readonly stop: AbortController;
@@ -127,13 +126,13 @@ export class Mirror {
   async #poll(session: Session): Promise<void> {
     // A job may create its topic while the lists are under way.
     const expected = new Map([...this.#jobs].map(([name, job]) => [name, job.targetId]));
-    const askedMs = this.#clock.wallNow();
+    const atMs = this.#clock.wallNow();
     const [from, to] = await Promise.all([this.#list(session.source), this.#list(session.target)]);
     this.#recovered(null, "source and target answer again");
     for (const [name, job] of this.#jobs) {
       if (from.has(name)) continue;
       cancel(job);
-      session.uncompactedAtMs.delete(job.topic.id);
+      session.completions.delete(name);
       this.#jobs.delete(name);
       this.#troubles.delete(name);
       const message = "source: the topic was deleted; its copy stays until you delete it";
@@ -142,21 +141,20 @@ export class Mirror {
     for (const [name, topic] of from) {
       const job = this.#jobs.get(name);
       const [was, now] = [expected.get(name), to.get(name)?.id];
-      const isChanged = job === undefined || shapeOf(job.topic) !== shapeOf(topic);
+      const isChanged = job === undefined || shapeOf(job.polled.topic) !== shapeOf(topic);
       const isReplaced = was !== undefined && was !== now;
-      if (job !== undefined && job.topic.id !== topic.id)
-        session.uncompactedAtMs.delete(job.topic.id);
-      if (!isCompacted(topic)) session.uncompactedAtMs.set(topic.id, askedMs);
-      if (isChanged || isReplaced || --job.pollsLeft <= 0) this.#start(session, topic, now);
-      else job.topic = topic;
+      if (isChanged || isReplaced || --job.pollsLeft <= 0)
+        this.#start(session, { topic, atMs }, now);
+      else job.polled = { topic, atMs };
     }
   }
 
-  #start(session: Session, topic: TopicDescription, targetId: number | undefined): void {
+  #start(session: Session, polled: Described, targetId: number | undefined): void {
+    const { topic } = polled;
     const before = this.#jobs.get(topic.name);
     if (before !== undefined) cancel(before);
     const job: Job = {
-      topic,
+      polled,
       targetId,
       stop: new AbortController(),
       ended: Promise.resolve(before?.ended).then(() => this.#runJob(session, job)),
@@ -168,7 +166,7 @@ export class Mirror {
   }
 
   async #runJob(session: Session, job: Job): Promise<void> {
-    const { name } = job.topic;
+    const { name } = job.polled.topic;
     const { signal } = job.stop;
     let isFollowing = false;
     try {
@@ -178,7 +176,7 @@ export class Mirror {
       job.failures = 0;
       this.#recovered(name, "the target has caught up");
       isFollowing = session.follow;
-      if (isFollowing) await copy.follow(() => job.topic, job.stop);
+      if (isFollowing) await copy.follow(() => job.polled, job.stop);
     } catch (error) {
       if (job.isCancelled) return;
       if (!(error instanceof MirrorError)) throw error;

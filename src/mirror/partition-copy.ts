@@ -44,7 +44,7 @@ export class PartitionCopy {
   /** The time of the last warning about deletions, which is given once for each. */
   #warnedSinceMs: number | null = null;
   /** When the read began that brought the copy its first keys. */
-  #emptyAtMs = -Infinity;
+  #emptyAtMs: number | null = null;
   #batches = 0;
   /** The last record that was appended, until it is saved. */
   #unsaved: ReadRecord | null = null;
@@ -199,7 +199,11 @@ export class PartitionCopy {
   }
 
   /** Rejects if the offsets before `end` that have none of these records may hide a loss. */
-  async #checkGaps(records: readonly ReadRecord[], end: number, emptyAtMs: number): Promise<void> {
+  async #checkGaps(
+    records: readonly ReadRecord[],
+    end: number,
+    emptyAtMs: number | null,
+  ): Promise<void> {
     if (this.#topic === DEFAULT_TOPIC) return;
     const topic = await this.#session.source.describeAgain(this.#pair.from);
     // The read of a compacted topic passes a trim without an error.
@@ -224,7 +228,7 @@ export class PartitionCopy {
   }
 
   /** Rejects if the offsets without records that come next may hide a tombstone. */
-  async #checkDeletions(topic: TopicDescription, emptyAtMs: number): Promise<void> {
+  async #checkDeletions(topic: TopicDescription, emptyAtMs: number | null): Promise<void> {
     const since = await this.#pair.deletions.findStaleTime(topic, emptyAtMs);
     if (since === null || +since === this.#warnedSinceMs) return;
     await this.#mark.producer.assertUnmoved();

@@ -1,7 +1,7 @@
 // A mirror's options, and what it knows while it is connected to both clusters. After an outage it
 // begins a new session, because either cluster may have been restored meanwhile.
 
-import type { Cursor } from "../client/client.ts";
+import type { Cursor, TopicDescription } from "../client/client.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import type { Clock } from "./clock.ts";
 import { MirrorError, nullIf, type Side } from "./side.ts";
@@ -21,6 +21,18 @@ export interface MirrorNotice {
   readonly topic: string | null;
   readonly code: string;
   readonly message: string;
+}
+
+/** A topic as the source had it at `atMs` or later. */
+export interface Described {
+  readonly topic: TopicDescription;
+  readonly atMs: number;
+}
+
+/** A time at which a copy lacked no tombstone, and how long the topic kept them then. */
+export interface Completion {
+  readonly atMs: number;
+  readonly keptMs: number;
 }
 
 export interface MirrorOptions {
@@ -59,8 +71,8 @@ export interface Session extends MirrorOptions {
   /** OLD DATA 0.1b: cursors that its mirror left in the source when it mirrored the target there. */
   readonly reverseMirrors: readonly Cursor[];
   readonly canSeeOrigins: boolean;
-  /** When the source last listed each topic as not compacted, by its id. */
-  readonly uncompactedAtMs: Map<number, number>;
+  /** When each topic's copy was last found complete, by its name. It outlasts the jobs. */
+  readonly completions: Map<string, Completion & { readonly copy: string }>;
   readonly slots: Slots;
   /** How many more partitions may keep a stream open. The others are polled. */
   streamsLeft: number;
@@ -100,7 +112,7 @@ export async function openSession(
     clock,
     name: options.name ?? from.clusterId,
     isNamed: options.name !== null,
-    uncompactedAtMs: new Map(),
+    completions: new Map(),
     sourceIds: [sourceId, from.clusterId],
     reverseMirrors: inSource.filter(({ name }) => name.endsWith(`/of/${targetId}`)),
     slots: new Slots(AT_ONCE),

@@ -8,7 +8,7 @@ import { pause } from "./clock.ts";
 import { DeletionWatch } from "./deletions.ts";
 import { Origins } from "./origins.ts";
 import { PartitionCopy, type TopicPair } from "./partition-copy.ts";
-import type { Session } from "./session.ts";
+import type { Described, Session } from "./session.ts";
 import { MirrorError, mirrored } from "./side.ts";
 import { chooseSaferSettings } from "./target-settings.ts";
 import { TopicCursors } from "./topic-cursors.ts";
@@ -23,7 +23,7 @@ export class TopicCopy {
   readonly #describedMs: number;
   #partitions: readonly PartitionCopy[];
   /** Once the target has the records of this description, the copy was complete at that time. */
-  #goal: { readonly atMs: number; readonly topic: TopicDescription } | null = null;
+  #goal: Described | null = null;
   /** The settings of the target's topic. */
   #settings: Partial<TopicSettings>;
 
@@ -126,17 +126,17 @@ export class TopicCopy {
   }
 
   /** Copies new records until `stop` is aborted. `polled` describes the source's topic. */
-  async follow(polled: () => TopicDescription, stop: AbortController): Promise<void> {
+  async follow(polled: () => Described, stop: AbortController): Promise<void> {
     const { signal } = stop;
     const session = this.#session;
-    const latest = () => this.#goal?.topic ?? polled();
+    const latest = () => (this.#goal ?? polled()).topic;
     while (session.streamsLeft < this.#partitions.length) {
-      await this.#look(signal);
+      await this.#look(polled, signal);
       await this.#copyUpTo(latest(), signal);
     }
     session.streamsLeft -= this.#partitions.length;
     const keepLooking = async () => {
-      for (;;) await this.#look(signal);
+      for (;;) await this.#look(polled, signal);
     };
     const tasks = [keepLooking(), ...this.#partitions.map((each) => each.follow(latest, signal))];
     try {
@@ -149,13 +149,16 @@ export class TopicCopy {
   }
 
   /** Pauses, and keeps the time at which the copy was last complete recent. */
-  async #look(signal: AbortSignal): Promise<void> {
+  async #look(polled: () => Described, signal: AbortSignal): Promise<void> {
     const { source, clock } = this.#session;
     const { from, deletions, lookMs } = this.#pair;
     await pause(clock, lookMs, signal);
     signal.throwIfAborted();
-    if (this.#goal === null && !deletions.isDue) return;
-    this.#goal ??= { atMs: clock.wallNow(), topic: await source.describeAgain(from) };
+    // A poll is recent enough unless tombstones are short-lived.
+    if (this.#goal === null && deletions.isDue)
+      this.#goal = { atMs: clock.wallNow(), topic: await source.describeAgain(from) };
+    else if (polled().atMs > deletions.completeMs) this.#goal ??= polled();
+    if (this.#goal === null) return;
     const { atMs, topic } = this.#goal;
     if (!this.#partitions.every((partition) => partition.hasReached(topic))) return;
     this.#goal = null;

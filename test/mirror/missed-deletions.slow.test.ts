@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test, vi } from "vitest";
+import { DeletionWatch } from "../../src/mirror/deletions.ts";
 import { gate, useClusters } from "./real-clusters.ts";
 
 const { source, target, mirror, clock, put, abort, copied } = await useClusters();
@@ -94,19 +95,23 @@ test("a topic that was compacted during a long stop counts", async () => {
   expect(await once()).toBe("missed-deletions");
 });
 
-test("a running mirror goes on when compaction is turned on", async () => {
-  await source.configureTopic(topic, { settings: { cleanup: "delete" } });
-  const { notices } = mirror(topic, { follow: true });
-  await vi.waitFor(async () => expect(await copied(topic)).toEqual(["a"]), PATIENCE);
+test.each([
+  ["compaction is turned on", { cleanup: "delete" }],
+  ["tombstoneMs is lowered", { tombstoneMs: 24 * HOUR }],
+] as const)("a running mirror goes on when %s", async (_, settings) => {
+  await source.configureTopic(topic, { settings });
+  const completed = vi.spyOn(DeletionWatch.prototype, "completed");
+  const { hook, reached, open } = gate(/^listCursors .*\/topic\/[^/]*\/$/, 1);
+  const { notices } = mirror(topic, { follow: true }, hook);
+  await vi.waitFor(() => expect(completed).toHaveBeenCalled(), PATIENCE);
   shiftMs += 2 * HOUR;
-  // It polls in between.
-  await source.configureTopic(topic, { settings: { recordBytesMax: 500 } });
-  await vi.waitFor(
-    async () => expect((await target.describeTopic(topic)).settings.recordBytesMax).toBe(500),
-    PATIENCE,
-  );
-  await source.configureTopic(topic, { settings: { cleanup: "compact" } });
+  const shiftedMs = clock.wallNow();
+  await vi.waitFor(() => expect(completed.mock.lastCall?.[0]).toBeGreaterThan(shiftedMs), PATIENCE);
+  await source.configureTopic(topic, { settings: { cleanup: "compact", tombstoneMs: HOUR } });
+  // The job that begins for the new settings meets the gap.
+  await reached;
   await putAfterGap("b");
+  open();
   await vi.waitFor(async () => expect(await copied(topic)).toEqual(["a", "b"]), PATIENCE);
   expect(notices).not.toContain("missed-deletions");
 });

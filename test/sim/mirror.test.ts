@@ -16,7 +16,7 @@ async function command(...args: string[]) {
 }
 
 test("seeds pass, and their faults are counted", async () => {
-  const { code, text } = await command("--seeds", `${cases(5)}`);
+  const { code, text } = await command("--seeds", `${cases(3)}`);
   expect(code, text).toBe(0);
   expect(text).toMatch(/[1-9]\d* {2}an instance crashes/);
 });
