@@ -1,6 +1,7 @@
 // The fetches of a consumer that uses a session (KIP-227). After the first request it names only the
 // partitions whose position has changed. It also pauses partitions, and resumes them later.
 
+import { GAP_MARKERS_SINCE } from "../../../src/api/kafka/broker/records/fetch.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Environment } from "../program-host.ts";
@@ -19,6 +20,8 @@ export class SessionFetches {
   #socket: KafkaSocket | null = null;
   #id = 0;
   #epoch = 0;
+  /** The fetches since the faults are over. */
+  #count = 0;
   /** What the broker has been told last, by partition. */
   #told = new Map<number, string>();
 
@@ -49,7 +52,10 @@ export class SessionFetches {
       topics: [{ ...topic, partitions: changed }],
       forgottenTopicsData: [{ ...topic, partitions: forgotten }],
     };
-    const response = await socket.send(Fetch, incremental, undefined, this.#version);
+    // An old version stays before a gap at the end, and the reader must reach the end at last.
+    const mustPassGaps = context.isClosing && this.#count++ % 2 === 1;
+    const version = mustPassGaps ? Math.max(this.#version, GAP_MARKERS_SINCE) : this.#version;
+    const response = await socket.send(Fetch, incremental, undefined, version);
     this.#id = response?.sessionId ?? 0;
     this.#told = told;
     if (response !== null) this.#check(response, before);

@@ -39,9 +39,12 @@ test.each([
   }).toMatchObject(expected);
 });
 
-// kafka-go would go back to offset 1.
-test("a fetch of version 10 gets no empty batch at the end", async () => {
-  expect(await fetchBatch(3, 10)).toHaveLength(0);
+// kafka-go would go back to offset 1. kafka-python needs it to reach the end.
+test.each([
+  [10, false],
+  [4, true],
+])("a fetch of version %i gets an empty batch at the end: %s", async (version, isSent) => {
+  expect((await fetchBatch(3, version)).length > 0).toBe(isSent);
 });
 
 async function fetchBatch(fetchOffset: number, version: number): Promise<Buffer> {

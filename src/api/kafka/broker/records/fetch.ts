@@ -69,8 +69,6 @@ interface Reading {
   bytesLeft: number;
   readonly records: Uint8Array[];
   readonly isolation: "stable" | "uncommitted";
-  /** Whether its client can be moved over offsets without records. See GAPS_SINCE. */
-  readonly passesGaps: boolean;
   /** Whether the marker of a restore was left out. */
   hasSkippedMarker: boolean;
 }
@@ -85,11 +83,12 @@ interface EncodedBatch {
 
 const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
 /**
- * Earlier versions of Fetch wait before a gap until a record follows it. kafka-go and kafka-python 2.0
- * use them, and give a marker to the program as a record. After an empty batch, kafka-go goes back to
- * offset 1. Kafka sends neither at the end of a topic without transactions.
+ * Earlier versions of Fetch do not get the markers of a restore. kafka-go and kafka-python 2.0 use them,
+ * and give a marker to the program as a record.
  */
-const GAPS_SINCE = 11;
+export const GAP_MARKERS_SINCE = 11;
+/** The version that kafka-go sends. After a response with only an empty batch, it goes back to offset 1. */
+const KAFKA_GO_VERSION = 10;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 /** Shorter batches are copied together, which costs less than two views for each. */
 const SHORT_BATCH_BYTES = 2048;
@@ -126,7 +125,6 @@ async function fetchRecords(
         bytesLeft: partitionMaxBytes,
         records: [],
         isolation: request.isolationLevel === READ_COMMITTED ? "stable" : "uncommitted",
-        passesGaps: call.version >= GAPS_SINCE,
         hasSkippedMarker: false,
       };
       all.push(reading);
@@ -139,7 +137,7 @@ async function fetchRecords(
   const responses = await slices.mapNested(
     topics,
     ({ readings }) => readings,
-    responseOf,
+    (reading) => responseOf(reading, call.version),
     (partitions, { topic, topicId }) => ({ topic, topicId, partitions }),
   );
   return { responses };
@@ -397,7 +395,8 @@ class LongPoll {
       entry.isCompacted === true && offset < reading.next
         ? recordsIn(entry, packing)?.at(-1)
         : undefined;
-    if (!reading.passesGaps && isGapMarker(entry)) reading.hasSkippedMarker = true;
+    if (this.#call.version < GAP_MARKERS_SINCE && isGapMarker(entry))
+      reading.hasSkippedMarker = true;
     else if (last === undefined || offset + last.offsetDelta >= reading.next) {
       if (this.#bytes >= this.#bytesMax) return false;
       const isUnpacked = entry.codec !== 0 && entry.codec !== KAFKA_CODEC;
@@ -551,14 +550,19 @@ function redirected(partitionIndex: number, to: Redirect) {
     : { ...failed(partitionIndex, ERROR.none), preferredReadReplica: to };
 }
 
-function responseOf(reading: Reading) {
+/** Whether a response without records gets an empty batch. If not, the client waits for the next record. */
+function mayMoveOverGap(reading: Reading, version: number): boolean {
+  if (reading.hasSkippedMarker) return false;
+  // Before the end, a client that stayed could search the same long gap again and again.
+  return version !== KAFKA_GO_VERSION || hasUnread(reading);
+}
+
+function responseOf(reading: Reading, version: number) {
   const { topic, found, redirect, fetchOffset, next, nextEpoch, records, isolation } = reading;
   const partitionIndex = topic.partition;
   if (redirect !== null) return redirected(partitionIndex, redirect);
   if (typeof found === "number") return failed(partitionIndex, found);
-  // Before the end, a client that stayed could search the same long gap again and again.
-  const mayMove = reading.passesGaps || (hasUnread(reading) && !reading.hasSkippedMarker);
-  if (records.length === 0 && next > fetchOffset && mayMove) {
+  if (records.length === 0 && next > fetchOffset && mayMoveOverGap(reading, version)) {
     // An empty batch moves the consumer over the gap, so that its position reaches the end.
     // Without an epoch, the consumer would not check that position after a restore.
     const body = encodeKafkaBody([], -1, {

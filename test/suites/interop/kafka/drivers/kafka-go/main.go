@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -37,7 +38,7 @@ func main() {
 	}()
 	for {
 		message, err := reader.ReadMessage(context.Background())
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return
 		}
 		must(err)
