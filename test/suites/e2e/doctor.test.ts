@@ -98,7 +98,7 @@ test(
   "files that reach one member show on another, until they are the same again",
   SLOW,
   async () => {
-    await run("users add ann --file n2/users.txt");
+    await run("users add ann --file n2/users.txt --replace");
     await run("certs init --dir other");
     appendFileSync(at("n2/ca.pem"), readFileSync(at("other/ca.pem")));
     appendFileSync(at("n2/policy.csv"), "p, bob, *, produce\n");

@@ -4,7 +4,7 @@
 import { pbkdf2Sync } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { get } from "node:https";
+import { get, request } from "node:https";
 import path from "node:path";
 import { Kafka, logLevel } from "kafkajs";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -223,6 +223,18 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     onTestFinished(() => admin.disconnect());
     await admin.connect();
     expect(await admin.listTopics()).toEqual(["orders"]);
+  });
+
+  test("REST's probe needs no password, and no record keeps the caller's", async () => {
+    const statusAt = async (path: string, options: object) => {
+      const sent = request(`https://${rests[0]}${path}`, { ca, agent: false, ...options });
+      const [response] = await once(sent.end("method" in options ? "x" : undefined), "response");
+      return response.resume().statusCode;
+    };
+    await expect.poll(() => statusAt("/readyz", {})).toBe(200);
+    expect(await statusAt("/topics", {})).toBe(401);
+    const posted = { method: "POST", auth: `shop:${password}` };
+    expect(await statusAt("/topics/orders/values?keepHeaders=Authorization", posted)).toBe(400);
   });
 
   test.each([
