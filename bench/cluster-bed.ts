@@ -10,10 +10,10 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 
 import type { Client } from "@grpc/grpc-js";
 import { projectFile } from "../src/adapters/project-files.ts";
-import { Malformed } from "../src/api/proto/fields.ts";
 import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/api/proto/log-v1.ts";
 import { RPC } from "../src/api/proto/rpcs.ts";
 import { certificateFolder, LocalCluster } from "../src/cli/dev/local-cluster.ts";
+import { isFault } from "../src/core/base/faults.ts";
 import { EtcdCluster, findEtcd } from "./etcd.ts";
 import { call, openChannel, type Pems } from "./load.ts";
 
@@ -167,7 +167,7 @@ export class CairnCluster implements Struck {
     try {
       const answer = await call(client, STATUS, EMPTY_MESSAGE, STATUS_MS_MAX);
       const status = RPC.Status.response.decode(answer);
-      return status instanceof Malformed ? null : status;
+      return isFault(status) ? null : status;
     } catch {
       return null;
     } finally {

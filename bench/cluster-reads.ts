@@ -4,9 +4,9 @@
 
 import type { Client } from "@grpc/grpc-js";
 import { decodeReadResponse, encodeReadRequest } from "../src/api/proto/cairn-read.ts";
-import { Malformed } from "../src/api/proto/fields.ts";
 import { EMPTY_MESSAGE } from "../src/api/proto/log-v1.ts";
 import { RPC } from "../src/api/proto/rpcs.ts";
+import { isFault } from "../src/core/base/faults.ts";
 import { type Bed, CHECK_TAIL } from "./cluster-bed.ts";
 import {
   APPEND,
@@ -63,7 +63,7 @@ export async function appendForReading(
 
 async function endOf(client: Client): Promise<number> {
   const tail = RPC.CheckTail.response.decode(await call(client, CHECK_TAIL, EMPTY_MESSAGE));
-  if (tail instanceof Malformed) throw new Error(tail.what);
+  if (isFault(tail)) throw new Error(tail.what);
   return tail.endOffset;
 }
 
@@ -172,6 +172,6 @@ export async function readBatches({ bed, loop, step }: Run): Promise<Row[]> {
 
 function recordsIn(answer: Buffer): number {
   const response = decodeReadResponse(answer);
-  if (response instanceof Malformed) throw new Error(response.what);
+  if (isFault(response)) throw new Error(response.what);
   return response.batches.reduce((sum, { count }) => sum + count, 0);
 }

@@ -11,9 +11,9 @@ import { runInNewContext } from "node:vm";
 import type { Client } from "@grpc/grpc-js";
 import { encodeAppendRequest } from "../src/api/proto/cairn-append.ts";
 import { decodeReadResponse, encodeReadRequest } from "../src/api/proto/cairn-read.ts";
-import { Malformed } from "../src/api/proto/fields.ts";
 import { RPC } from "../src/api/proto/rpcs.ts";
 import { EMPTY_BYTES } from "../src/core/base/encoding/bytes.ts";
+import { isFault } from "../src/core/base/faults.ts";
 import type { LogIndex, Term, WallMs } from "../src/core/base/ids.ts";
 import { controlDraft } from "../src/core/entries/control.ts";
 import { headOf } from "../src/core/entries/entry.ts";
@@ -376,7 +376,7 @@ async function readAgain(client: Client, request: Buffer, loop: Loop): Promise<L
       let before = performance.now();
       stream.on("data", (bytes: Buffer) => {
         const response = decodeReadResponse(bytes);
-        if (response instanceof Malformed) throw new Error(response.what);
+        if (isFault(response)) throw new Error(response.what);
         let records = 0;
         for (const { count } of response.batches) records += count;
         seen.ended(before, records);

@@ -7,8 +7,8 @@ import {
   decodeAppendBatchesResponse,
   encodeAppendRequest,
 } from "../../src/api/proto/cairn-append.ts";
-import { Malformed } from "../../src/api/proto/fields.ts";
 import type { CairnClient } from "../../src/client/client.ts";
+import { isFault } from "../../src/core/base/faults.ts";
 import { Progress } from "../../src/terminal/terminal.ts";
 import { type Bed, cpuMsOf, residentMiB } from "../cluster-bed.ts";
 import { call, openChannel } from "../load.ts";
@@ -58,8 +58,7 @@ async function appendUpTo({ cairn, pems }: Bed, times: Date[], entries: number):
       times.push(new Date());
       const answer = await call(channel, "/cairn.v1.Log/AppendBatches", request, CALL_MS_MAX);
       const results = decodeAppendBatchesResponse(answer, CALL_ENTRIES);
-      const failure =
-        results instanceof Malformed ? results : results.find((each) => "reason" in each);
+      const failure = isFault(results) ? results : results.find((each) => "reason" in each);
       if (failure !== undefined) throw new Error(`an append failed: ${JSON.stringify(failure)}`);
     }
   };

@@ -2,6 +2,7 @@
 // short form for a fetch of one partition, which the computer translates for its node.
 
 import { assert } from "../../src/core/base/assert.ts";
+import { isFault } from "../../src/core/base/faults.ts";
 import type { RequestId } from "../../src/core/base/ids.ts";
 import type { Entry } from "../../src/core/entries/entry.ts";
 import type { FetchedBatch } from "../../src/core/entries/joining/joined-batch.ts";
@@ -68,7 +69,7 @@ export function splitAnswer(answer: node.Answer): LongAnswer {
   if (!hasJoined) return answer as LongAnswer;
   const parts = answer.parts.map(({ nth, result }) => ({
     nth,
-    result: "code" in result ? result : { ...result, entries: splitJoined(result.entries) },
+    result: isFault(result) ? result : { ...result, entries: splitJoined(result.entries) },
   }));
   return { ...answer, parts, joined: answer };
 }
@@ -88,7 +89,7 @@ export function shortAnswer(given: node.Answer): Answer {
   if (answer.kind !== "fetched-partitions") return answer;
   const { requestId, parts, joined } = answer;
   const { result } = parts[0] as node.FetchedPart<Entry>;
-  return "code" in result
+  return isFault(result)
     ? { kind: "fault", requestId, fault: result }
     : { kind: "fetched", requestId, ...(joined && { joined }), ...result };
 }

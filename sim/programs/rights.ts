@@ -2,6 +2,7 @@
 // every member. A subject gets its right once and loses it once, so its history says what is true.
 
 import { Caller } from "../../src/api/service/caller.ts";
+import { isFault } from "../../src/core/base/faults.ts";
 import { millis } from "../../src/core/base/ids.ts";
 import type { AccessChange, AccessRule } from "../../src/core/entries/access.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
@@ -126,9 +127,9 @@ export class Rights {
           rights.change(caller, { act: "enable", ...change }, { mayForward }),
         ),
       );
-      if (result?.kind === "done") return isCertain;
-      isCertain &&= result?.fault.code === "not-leader";
-      if (result?.fault.code === "feature-unavailable")
+      if (result && !isFault(result)) return isCertain;
+      isCertain &&= result?.code === "not-leader";
+      if (result?.code === "feature-unavailable")
         await within(member?.call(({ admin }) => admin.finishUpgrade(caller)));
     }
   }
@@ -146,7 +147,7 @@ export class Rights {
     const result = await within(
       member.call((service) => service.consume(new Caller(subject.name, OVER_TLS), 0)),
     );
-    const code = result?.kind === "fault" ? result.fault.code : result?.kind;
+    const code = isFault(result) ? result.code : result?.kind;
     const ago = (at: number): string => `${Math.round((sentAt - at) / 1000)} ms before`;
     const { name } = member.computer;
     if (

@@ -2,7 +2,7 @@
 // and some of their callers have gone by then. The history has each record as an append of its own.
 
 import { Caller } from "../../src/api/service/caller.ts";
-import type { Fault } from "../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../src/core/base/faults.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
@@ -30,8 +30,8 @@ export async function produceSingleRecords(
     if (leaves === "at once") leave();
     if (leaves === "soon") setTimeout(leave, 1);
     const result = await within(answer);
-    if (result?.kind === "appended") send.acknowledged(result.offset);
-    else send.failed(!result || UNKNOWN_OUTCOMES.includes(result.fault.code) ? "unknown" : "fail");
+    if (result && !isFault(result)) send.acknowledged(result.offset);
+    else send.failed(!result || UNKNOWN_OUTCOMES.includes(result.code) ? "unknown" : "fail");
   };
   const calls: Promise<void>[] = [];
   await repeat(environment, planned, () => {

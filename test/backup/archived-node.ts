@@ -35,6 +35,7 @@ import type { Answer } from "../../src/core/ports/client-requests.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
 import { type LoneNode, runAlone } from "../core/node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
+import { askWith } from "./service-answers.ts";
 
 const isOverloaded = (answer: Answer) =>
   answer.kind === "fault" && answer.fault.code === "overloaded";
@@ -143,7 +144,7 @@ export class ArchivedNode {
     const node = {
       status: () => host.status(),
       release,
-      ask: async (_: unknown, request: object) => ask(request),
+      ask: askWith(ask),
     };
     return messagesOf(
       new BackupRequests(node, { refusal: () => null }, millis(1000), this.fileBytes),

@@ -3,7 +3,6 @@
 
 import { messagesOf } from "../../src/agent/agent-backups.ts";
 import type { KnownBackup } from "../../src/api/backup-format/files.ts";
-import type { Caller } from "../../src/api/service/caller.ts";
 import type { NodeRequest } from "../../src/api/service/node-requests.ts";
 import { type BackupMessage, BackupRequests } from "../../src/api/service/requests/backups.ts";
 import { EMPTY_BYTES, freeze } from "../../src/core/base/encoding/bytes.ts";
@@ -13,6 +12,7 @@ import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core
 import type { Answer, BackupBase, NodeStatus } from "../../src/core/ports/client-requests.ts";
 import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { entryAfter } from "../core/log/driver.ts";
+import { askWith } from "./service-answers.ts";
 
 /** Small, so that a short log has several segments. */
 export const SEGMENT_BYTES = 1500;
@@ -49,7 +49,7 @@ export class BackedUpLog {
     const answer = this.#answers(member, baseIndex);
     const node = {
       status: () => this.#status(member),
-      ask: async (_: Caller | null, request: NodeRequest) => answer(request),
+      ask: askWith(answer),
       release: () => undefined,
     };
     const access = { refusal: () => null };

@@ -33,6 +33,7 @@ import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../core/node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
 import { BUCKET, serveS3 } from "./s3-server.ts";
+import { askWith } from "./service-answers.ts";
 
 const SEGMENT_BYTES = 3000;
 /** So large that its segment has room for more entries without it. */
@@ -126,7 +127,7 @@ function take(atFile: (files: number, name: string) => void = () => undefined) {
   const release = (requestId: RequestId) => void node.host.offer({ kind: "cancel", requestId });
   const asked = { status: () => node.host.status(), release };
   const requests = new BackupRequests(
-    { ...asked, ask: async (_: unknown, request: object) => ask(request) },
+    { ...asked, ask: askWith(ask) },
     { refusal: () => null },
     millis(1000),
     SEGMENT_BYTES,

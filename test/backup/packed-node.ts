@@ -5,6 +5,7 @@ import path from "node:path";
 import { expect } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { concat, readU32 } from "../../src/core/base/encoding/bytes.ts";
+import { isFault } from "../../src/core/base/faults.ts";
 import type { Position } from "../../src/core/base/ids.ts";
 import { type Entry, type PartitionSpan, spanOf } from "../../src/core/entries/entry.ts";
 import { kafkaDraft } from "../../src/core/entries/entry-records.ts";
@@ -45,7 +46,7 @@ export class PackedNode extends ArchivedNode {
   /** Appends what a Kafka producer has sent. */
   produce(topic: string, body: Uint8Array): void {
     const batch = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), REAL_PACKING, 1e6);
-    if ("refusal" in batch) throw new Error(batch.what);
+    if (isFault(batch)) throw new Error(batch.what);
     this.putDraft(topic, (now) => kafkaDraft(batch, now));
   }
 
@@ -70,7 +71,7 @@ export class PackedNode extends ArchivedNode {
     const part = { topic: { name, partition: 0 }, from, bytesMax: 1e6, wait: false, ...more };
     const answer = this.node.ask({ kind: "fetch-partitions", parts: [part], bytesMax: Infinity });
     const result = answer.kind === "fetched-partitions" ? answer.parts[0]?.result : undefined;
-    if (result === undefined || "code" in result) throw new Error(JSON.stringify(answer));
+    if (result === undefined || isFault(result)) throw new Error(JSON.stringify(answer));
     return result.entries;
   }
 

@@ -1,5 +1,6 @@
 // Splits a fetch of many partitions into fetches of one, to which the same rules apply.
 
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { RequestId } from "../../../src/core/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import type { FetchPart } from "../../../src/core/ports/client-requests.ts";
@@ -17,7 +18,7 @@ export function byPartition(request: ClientRequest, answer: Answer): [ClientRequ
   if (request.kind !== "fetch-partitions" || answer.kind !== "fetched-partitions")
     return [[request, answer]];
   return answer.parts
-    .filter(({ result }) => "code" in result || result.entries.length > 0)
+    .filter(({ result }) => isFault(result) || result.entries.length > 0)
     .map((part) => {
       const fetch = fetchOf(request.requestId, request.parts[part.nth] as FetchPart);
       return [fetch, shortAnswer({ ...answer, parts: [part] })];

@@ -3,6 +3,7 @@
 // All other checkers see those entries (sim/cluster/requests.ts), and compare them with the log.
 
 import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { type Entry, spanOf } from "../../../src/core/entries/entry.ts";
 import { cairnBatchOf, kafkaBatchOf } from "../../../src/core/entries/entry-records.ts";
 import type { JoinedBatch, JoinFormat } from "../../../src/core/entries/joining/joined-batch.ts";
@@ -47,7 +48,7 @@ export class JoinedBatches extends Checker {
     const takesStored = this.#takesStored.delete(`${node.name} ${answer.requestId}`);
     if (!("joined" in answer)) return;
     for (const { result } of answer.joined.parts) {
-      for (const batch of "code" in result ? [] : result.entries) {
+      for (const batch of isFault(result) ? [] : result.entries) {
         if (batch.kind !== "joined") continue;
         const { id, offset } = batch.partition;
         const says = `${node.name} joins ${batch.entryCount} entries of partition ${id} from offset ${offset}`;

@@ -4,7 +4,7 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import {
@@ -166,7 +166,7 @@ export class ReportedDamage extends Checker {
   answered(node: Computer, answer: Answer): void {
     if (answer.kind === "fault") this.#refused(node, answer.requestId, answer.fault);
     for (const { result } of answer.kind === "fetched-partitions" ? answer.parts : [])
-      if ("code" in result) this.#refused(node, answer.requestId, result);
+      if (isFault(result)) this.#refused(node, answer.requestId, result);
   }
 
   #refused(node: Computer, requestId: number, fault: Fault): void {

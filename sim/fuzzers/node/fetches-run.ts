@@ -2,7 +2,7 @@
 // and while the log reads for them. A reader must not miss a record without being told, and must
 // not wait for a record that is there.
 
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type {
   LogIndex,
   Offset,
@@ -140,7 +140,7 @@ export class FetchesRun {
   #trim(name: string | null, partition = 0): void {
     const log = this.#log;
     const found = name === null ? { id: 0 } : log.state.topics.lastPartition({ name, partition });
-    if ("fault" in found) return;
+    if (isFault(found)) return;
     const records = this.#recordsOf(found.id, log.entries.length);
     const end = endOf(records.at(-1));
     const startOffset = (end - this.#prng.below(5)) as Offset;
@@ -283,7 +283,7 @@ export class FetchesRun {
       return;
     }
     const read = answer.parts.flatMap(({ result }) =>
-      "code" in result || result.entries.length === 0 ? [] : [result.entries],
+      isFault(result) || result.entries.length === 0 ? [] : [result.entries],
     );
     const bytes = read.flat().reduce((sum, { frame }) => sum + frame.length, 0);
     demand(read.length <= 1 || bytes <= open.bytesMax, "an answer keeps its limit", { bytes });
@@ -292,7 +292,7 @@ export class FetchesRun {
       const asked = left[nth] ?? null;
       demand(asked !== null, "a part is answered once", { nth });
       left[nth] = null;
-      if ("code" in result || result.entries.length > 0) this.#check(asked, result);
+      if (isFault(result) || result.entries.length > 0) this.#check(asked, result);
       else
         demandAll(
           { haveOthersRead: read.length > 0, isNotKept: !open.isKept },
@@ -304,7 +304,7 @@ export class FetchesRun {
 
   #check(asked: Asked, result: FetchedPart<Entry>["result"]): void {
     const { part: fetch, began } = asked;
-    if ("code" in result) {
+    if (isFault(result)) {
       demand(this.#isReason(result, asked), "a refusal has a true reason", {
         fetch,
         began,
@@ -357,7 +357,7 @@ export class FetchesRun {
 
   #boundsOf({ topic }: Pick<FetchPart, "topic">): Bounds | null {
     const found = this.#log.state.topics.committedPartition(topic);
-    return "fault" in found ? null : found;
+    return isFault(found) ? null : found;
   }
 
   #recordsOf(id: number, lastIndex: number = this.#log.state.committed.index): Entry[] {

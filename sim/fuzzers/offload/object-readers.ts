@@ -2,7 +2,7 @@
 // read on, and ask again when they are woken.
 
 import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type { Offset, PartitionId } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { ENTRY_OBJECT_BYTES } from "../../../src/core/entries/entry.ts";
@@ -139,7 +139,7 @@ export class ObjectReaders {
       const isRight = answer > from && answer <= (due?.offset ?? Infinity);
       demand(isRight, "a search advances, and passes no record that matches", { wish, answer });
       this.#wishes.set(id, { ...wish, from: answer });
-    } else if ("code" in answer) this.#checkFault(answer, due);
+    } else if (isFault(answer)) this.#checkFault(answer, due);
     else this.#take(id, { ...wish, from }, answer, due);
   }
 

@@ -2,6 +2,7 @@
 // that the next recovery is checked as strictly.
 
 import { decodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { Offset } from "../../../src/core/base/ids.ts";
 import { bodyOf, isMarker, type PartitionSpan, spanOf } from "../../../src/core/entries/entry.ts";
 import { decodeBatch } from "../../../src/core/entries/record-batch.ts";
@@ -286,7 +287,7 @@ export function readPartition(node: Server, { place }: Pick<Partition, "place">)
     kind: "read-partitions",
     partitions: [place],
   }).partitions;
-  demand(bounds !== undefined && !("code" in bounds), "a partition exists", { place });
+  demand(bounds !== undefined && !isFault(bounds), "a partition exists", { place });
   const { startOffset, endOffset } = bounds;
   const records: Found["records"][number][] = [];
   for (let from: number = startOffset; from < endOffset;) {
@@ -294,8 +295,8 @@ export function readPartition(node: Server, { place }: Pick<Partition, "place">)
     const request = { kind: "fetch-partitions", parts, bytesMax: Infinity } as const;
     const result = node.get("fetched-partitions", request).parts[0]?.result;
     // Only a gap is left, at which a consumer waits for the next record.
-    if (result !== undefined && "code" in result && result.code === "offset-out-of-range") break;
-    demand(result !== undefined && !("code" in result), "a partition can be read", {
+    if (result !== undefined && isFault(result) && result.code === "offset-out-of-range") break;
+    demand(result !== undefined && !isFault(result), "a partition can be read", {
       place,
       from,
       result,

@@ -104,6 +104,9 @@ function compareTopics(prng: Prng, { topics }: State, committed: Tables, latest:
   const facts = { recordBytes: prng.pick([1, 100, 101]), isKeyed: prng.chance(2, 3) };
   demandSame("committedPartition", topics.committedPartition(place), find(committed, place, {}));
   demandSame("lastPartition", topics.lastPartition(place, facts), find(latest, place, facts));
+  const changedIndex = latest.topics.get(name)?.changedIndex;
+  if (changedIndex !== undefined)
+    demandSame("lastChange", topics.findLastChange(name), changedIndex);
 }
 
 function infoOf(
@@ -122,20 +125,19 @@ export function find(
   tables: Tables,
   { name, partition, hash = 0, id: wanted }: TopicPlace,
   { recordBytes: bytes = 0, isKeyed = true }: RecordFacts,
-): { readonly fault: Reason } | object {
+): Reason | object {
   const topic = tables.topics.get(name);
   if (wanted !== undefined && wanted !== topic?.createdIndex)
-    return { fault: { code: "topic-deleted", topic: name } };
-  if (topic === undefined) return { fault: { code: "unknown-topic", topic: name } };
-  const { partitions, changedIndex: dependsOn } = topic;
+    return { code: "topic-deleted", topic: name };
+  if (topic === undefined) return { code: "unknown-topic", topic: name };
+  const { partitions } = topic;
   const { cleanup, recordBytesMax: bytesMax } = topic.settings;
   const ordinal = partition ?? hash % partitions.length;
   const id = partitions[ordinal];
-  const refused = (fault: Reason) => ({ fault, dependsOn });
   if (id === undefined)
-    return refused({ code: "unknown-partition", partition, partitions: partitions.length });
-  if (bytes > (bytesMax ?? bytes)) return refused({ code: "record-too-large", bytes, bytesMax });
-  if (!isKeyed && cleanup.includes("compact")) return refused({ code: "malformed" });
+    return { code: "unknown-partition", partition, partitions: partitions.length };
+  if (bytes > (bytesMax ?? bytes)) return { code: "record-too-large", bytes, bytesMax };
+  if (!isKeyed && cleanup.includes("compact")) return { code: "malformed" };
   const { startOffset, endOffset, keptFrom } = tables.partitions.get(id) ?? NEW_PARTITION;
   const rules = {
     isCompacted: !cleanup.includes("delete"),

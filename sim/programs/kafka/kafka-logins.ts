@@ -12,6 +12,7 @@ import {
 import { ListOffsets } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import { RETRIES } from "../../checks/kafka/claims.ts";
@@ -114,9 +115,9 @@ export class KafkaLogins {
           rights.change(caller, { act: "enable" }, { mayForward: true }),
         ),
       );
-      if (result?.kind === "fault" && result.fault.code === "feature-unavailable")
+      if (isFault(result) && result.code === "feature-unavailable")
         await within(member?.call(({ admin }) => admin.finishUpgrade(caller)));
-      return result?.kind === "done";
+      return Boolean(result) && !isFault(result);
     };
     const add = (name: string) => {
       const password = {

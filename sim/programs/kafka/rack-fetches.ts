@@ -4,6 +4,7 @@
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { ANY_RACK } from "../../../src/core/base/kafka-addresses.ts";
 import type { TopicPlace } from "../../../src/core/entries/topics.ts";
@@ -107,7 +108,7 @@ export class RackFetches {
     const { context, stage } = this.#environment;
     const offsets = context.everyone.map(({ host }) => {
       const found = host?.partition(place);
-      return found === undefined || "code" in found ? 0 : found.endOffset;
+      return found === undefined || isFault(found) ? 0 : found.endOffset;
     });
     ends.push({ at: stage.now, offset: Math.max(...offsets) });
   }

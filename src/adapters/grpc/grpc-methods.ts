@@ -17,7 +17,6 @@ import {
 } from "../../api/proto/cairn-append.ts";
 import { encodeFetchResponse } from "../../api/proto/cairn-fetch.ts";
 import { decodeReadRequest, encodeReadResponse } from "../../api/proto/cairn-read.ts";
-import { Malformed } from "../../api/proto/fields.ts";
 import {
   AppendOnceResponse,
   type BackupResponse,
@@ -39,11 +38,10 @@ import { appendOnce } from "../../api/service/appends/append-once.ts";
 import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
-import type { Faulted } from "../../api/service/node-requests.ts";
 import { type ConsumedRecord, freeConverted } from "../../api/service/reads/records.ts";
 import type { AdminRequests } from "../../api/service/requests/admin.ts";
 import { shownTopic } from "../../api/service/requests/topics.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault, type Malformed } from "../../core/base/faults.ts";
 import type { AccessChange } from "../../core/entries/access.ts";
 import type {
   CursorInfo,
@@ -63,9 +61,7 @@ import { failureOf, grpcStatusOf } from "./grpc-status.ts";
 import {
   charged,
   inOrder,
-  isFaulted,
   large,
-  malformed,
   serverStream,
   type UnreadAnswers,
   unary,
@@ -75,7 +71,7 @@ import { type Frame, frameOne, StreamWriter } from "./stream-writer.ts";
 
 type Rpcs = typeof RPC;
 type Name = keyof Rpcs;
-type Handler<Request, Response> = (caller: Caller, request: Request) => Promise<Response | Faulted>;
+type Handler<Request, Response> = (caller: Caller, request: Request) => Promise<Response | Fault>;
 
 /** A unary RPC with generated codecs needs only a handler. The others choose a kind of method. */
 type Method<Rpc> = Rpc extends {
@@ -123,10 +119,10 @@ export function grpcMethods(
 
 /** Turns the service's answer into the response, and passes a fault on. */
 function convert<Answer, Response>(
-  answer: Answer | Faulted,
+  answer: Answer | Fault,
   responseOf: (answer: Answer) => Response,
-): Response | Faulted {
-  return isFaulted(answer) ? answer : responseOf(answer);
+): Response | Fault {
+  return isFault(answer) ? answer : responseOf(answer);
 }
 
 function logV1Methods(
@@ -217,9 +213,7 @@ function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cai
       decodeAppendBatches,
       (caller, requests) => service.appendBatches(caller, requests),
       (results) =>
-        encodeAppendBatchesResponse(
-          results.map((one) => (isFaulted(one) ? failureOf(one.fault) : one)),
-        ),
+        encodeAppendBatchesResponse(results.map((one) => (isFault(one) ? failureOf(one) : one))),
     ),
     Read: charged(
       memory,
@@ -263,13 +257,13 @@ function cursorOf({ timestamp, ...cursor }: CursorInfo): Cursor {
 /** A malformed batch fails by itself. Each is decoded only when the service takes it. */
 function decodeAppendBatches(bytes: Buffer): Iterable<AppendRequest | Fault> | Malformed {
   const request = appendBatchesRequest.decode(bytes);
-  return request instanceof Malformed ? request : decodeAppends(request.appends);
+  return isFault(request) ? request : decodeAppends(request.appends);
 }
 
 function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRequest | Fault> {
   for (const bytes of appends) {
     const request = decodeAppendInPlace(bytes);
-    yield request instanceof Malformed ? malformed(request) : request;
+    yield request;
   }
 }
 
@@ -282,7 +276,7 @@ function serveFetch(service: LogService, caller: Caller, call: DuplexCall): Dupl
       const response = encodeFetchResponse(
         results.map(({ id, result }) => ({
           id,
-          result: "code" in result ? failureOf(result) : result,
+          result: isFault(result) ? failureOf(result) : result,
         })),
       );
       for (const { result } of results) if ("batches" in result) freeConverted(result.batches);
@@ -295,7 +289,7 @@ function serveFetch(service: LogService, caller: Caller, call: DuplexCall): Dupl
   return {
     request: (bytes) => {
       const request = RPC.Fetch.request.decode(bytes);
-      if (request instanceof Malformed) stream.end(malformed(request));
+      if (isFault(request)) stream.end(request);
       else stream.request(request);
       // Refusals are written without credit, so a client that does not read must not go on asking.
       if (isFull) call.pause();
@@ -318,9 +312,9 @@ function frameRead(response: ReadResponse): FramedMessages {
 }
 
 function topicMethods({ topics, slices }: LogService): Methods<Of<"cairn.v1.Topics">> {
-  const refusalOf = ({ settings }: TopicRequest): Faulted | null => {
+  const refusalOf = ({ settings }: TopicRequest): Fault | null => {
     const what = validateKafkaSettings(settings);
-    return what === null ? null : { kind: "fault", fault: { code: "malformed", what } };
+    return what === null ? null : { code: "malformed", what };
   };
   return {
     CreateTopic: async (caller, request) => refusalOf(request) ?? topics.create(caller, request),
@@ -330,7 +324,7 @@ function topicMethods({ topics, slices }: LogService): Methods<Of<"cairn.v1.Topi
     TrimPartition: (caller, request) => topics.trim(caller, request),
     ListTopics: async (caller, request) => {
       const page = await topics.list(caller, request);
-      if (page.kind === "fault") return page;
+      if (isFault(page)) return page;
       const shown = await slices.map(page.topics, (each) => {
         const topic = shownTopic(each);
         return { ...topic, settings: withoutSecondNames(topic.settings) };
@@ -349,7 +343,7 @@ function groupMethods({ groups, slices }: LogService): Methods<Of<"cairn.v1.Grou
     DeleteGroup: (caller, { group }) => groups.delete(caller, group),
     ListGroups: async (caller, request) => {
       const page = await groups.list(caller, request);
-      if (page.kind === "fault") return page;
+      if (isFault(page)) return page;
       const shown = await slices.mapNested(
         page.groups,
         ({ offsets }) => offsets,

@@ -2,7 +2,6 @@
 // src/api/service/fault-status.ts decides what each fault looks like.
 
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from "@grpc/grpc-js";
-import { Malformed } from "../../api/proto/fields.ts";
 import type { Failure } from "../../api/proto/generated/messages.ts";
 import {
   rpcStatus,
@@ -10,7 +9,7 @@ import {
   type StatusDetail,
 } from "../../api/proto/rpc-status.ts";
 import { ERROR_DOMAIN, GRPC, type StatusAnswer, statusOf } from "../../api/service/fault-status.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault } from "../../core/base/faults.ts";
 
 /** The leader's address, in answers of followers that refuse a call. */
 export const LEADER_TRAILER = "cairn-leader";
@@ -60,7 +59,7 @@ export function statusForClient(status: SentStatus, path: string, client: Metada
   const [bytes] = metadata.get(STATUS_DETAILS_TRAILER);
   const details = rpcStatus.decode(Buffer.from(bytes ?? ""));
   // Libraries refuse details whose code differs from the call's.
-  if (!(details instanceof Malformed)) {
+  if (!isFault(details)) {
     metadata.set(STATUS_DETAILS_TRAILER, rpcStatus.encode({ ...details, code }));
   }
   return { ...status, code, metadata };

@@ -4,7 +4,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { type Metadata, status as Status } from "@grpc/grpc-js";
 import type { Login } from "../../api/service/caller.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault } from "../../core/base/faults.ts";
 import { NO_PASSWORD, type PasswordLogins } from "../sockets/password-logins.ts";
 import { type Arrivals, afterEachChunk, TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import type { BegunCall } from "./grpc-interceptor.ts";
@@ -74,7 +74,7 @@ export class PasswordGate {
     const { call, stream, metadata } = begun;
     if (call.getAuthContext().sslPeerCertificate !== undefined) return null;
     const verdict = (stream && this.#verdicts.get(stream)) ?? NO_PASSWORD;
-    if ("code" in verdict) return grpcStatusOf(verdict);
+    if (isFault(verdict)) return grpcStatusOf(verdict);
     loginsOfCalls.set(metadata, verdict);
     if (begun.endStream === undefined) return null;
     this.#streams.set(begun, verdict);

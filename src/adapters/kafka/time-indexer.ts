@@ -5,6 +5,7 @@ import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type SearchContext, TimeSearch } from "../../api/kafka/broker/records/time-search.ts";
 import { Caller } from "../../api/service/caller.ts";
+import { isFault } from "../../core/base/faults.ts";
 import { isUnfinished, type PartitionInfo, type TopicPlace } from "../../core/entries/topics.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
@@ -64,7 +65,7 @@ export class TimeIndexer {
   async #indexAll(): Promise<void> {
     const { service, caller, times } = this.#context;
     const topics = await service.topics.read(caller, null);
-    if ("code" in topics) return;
+    if (isFault(topics)) return;
     const known: PartitionInfo[] = [];
     const due: [TopicPlace, PartitionInfo][] = [];
     await service.slices.each(topics, (topic) => {

@@ -2,18 +2,12 @@
 
 import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
 import type { Steps } from "../../api/service/slices.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault, malformed } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
 import { isJson, parseScalar, splitArray, splitObject } from "../../terminal/json-text.ts";
 import { BYTE_ORDER_MARK } from "../../terminal/notation/lines.ts";
-import {
-  BATCH_RECORDS_MAX,
-  type Format,
-  isFault,
-  malformed,
-  parseFormat,
-} from "./rest-requests.ts";
+import { BATCH_RECORDS_MAX, type Format, parseFormat } from "./rest-requests.ts";
 
 /** Fields of a record in a request. The log assigns the offset and the time, so these are ignored. */
 const RECORD_FIELDS: readonly string[] = [

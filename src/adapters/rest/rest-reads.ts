@@ -4,13 +4,12 @@
 import type { ServerResponse } from "node:http";
 import { Caller } from "../../api/service/caller.ts";
 import { placeOf } from "../../api/service/topic-places.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault } from "../../core/base/faults.ts";
 import { preconditionOf } from "../sockets/http-rules.ts";
 import { RecordList } from "./record-list.ts";
 import { RecordWriter } from "./record-writer.ts";
 import { CHANGED } from "./rest-answers.ts";
 import type { Outcome, RestCall } from "./rest-call.ts";
-import { isFault } from "./rest-requests.ts";
 import { findPlace, type Place } from "./rest-topics.ts";
 
 /** Answers with the record at `offset` or, in a gap, the next one. */
@@ -22,7 +21,7 @@ export async function serveRecord(call: RestCall, offset: number): Promise<Outco
   if (fault !== null) return fault;
   const { target } = place;
   const answer = await service.consume(caller, offset, target);
-  if (answer.kind === "fault") return answer.fault;
+  if (isFault(answer)) return answer;
   // The ETag names the topic's id and the record's own offset. A record never changes, but its topic
   // can be recreated, and after compaction the same URL returns a later record.
   const { cluster } = service;
@@ -80,7 +79,7 @@ async function awaitRecord(
     maxWaitMs: query.waitMs,
     consistency: "local",
   });
-  return answer.kind === "fault" && !waiter.isGone ? answer.fault : null;
+  return isFault(answer) && !waiter.isGone ? answer : null;
 }
 
 function answerPrecondition(response: ServerResponse, status: 304 | 412): Outcome {

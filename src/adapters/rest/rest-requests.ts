@@ -1,6 +1,6 @@
 // Finds the route of a REST request, and parses its query. rest-json.ts has the bodies.
 
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault, malformed } from "../../core/base/faults.ts";
 
 /** The parameters that the query of each route may have. */
 export const PARAMETERS = {
@@ -147,12 +147,4 @@ export function parseNumber(name: string, text: string): number | Fault {
 export function parseFormat(name: string, given: unknown): Format | Fault {
   const format = FORMATS.find((each) => each === given);
   return format ?? malformed(`${name}: expected ${FORMATS.join(" or ")}`);
-}
-
-export function malformed(what: string): Fault {
-  return { code: "malformed", what };
-}
-
-export function isFault(value: unknown): value is Fault {
-  return typeof value === "object" && value !== null && "code" in value;
 }

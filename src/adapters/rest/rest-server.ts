@@ -11,7 +11,7 @@ import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
 import { NO_LEADER } from "../../api/service/node-requests.ts";
 import { assert } from "../../core/base/assert.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault } from "../../core/base/faults.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { requestIdOf } from "../grpc/grpc-gate.ts";
 import { REQUEST_ID } from "../grpc/grpc-status.ts";
@@ -41,14 +41,7 @@ import type { Outcome, RestCall } from "./rest-call.ts";
 import { type Exchange, RestConnections } from "./rest-connections.ts";
 import { parseConsumeBody } from "./rest-json.ts";
 import { serveRecord, serveRecords } from "./rest-reads.ts";
-import {
-  isFault,
-  methodsOf,
-  parseNumber,
-  parseQuery,
-  type RestRequest,
-  routeOf,
-} from "./rest-requests.ts";
+import { methodsOf, parseNumber, parseQuery, type RestRequest, routeOf } from "./rest-requests.ts";
 import { topicsJson } from "./rest-topics.ts";
 
 export interface RestServerOptions extends BodyLimits {

@@ -4,10 +4,9 @@ import type { TopicTarget } from "../../api/proto/rpc-messages.ts";
 import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import { shownTopic } from "../../api/service/requests/topics.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault, malformed } from "../../core/base/faults.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import type { RestCall } from "./rest-call.ts";
-import { malformed } from "./rest-requests.ts";
 
 export interface Place {
   readonly startOffset: number;
@@ -17,7 +16,7 @@ export interface Place {
 /** The topics that the client may use. */
 export async function topicsJson(service: LogService, caller: Caller): Promise<string | Fault> {
   const answer = await service.topics.list(caller, { name: "", consistency: "local" });
-  if (answer.kind === "fault") return answer.fault;
+  if (isFault(answer)) return answer;
   const topics = await service.slices.map(answer.topics, (each) =>
     JSON.stringify(shownTopic(each)),
   );
@@ -36,7 +35,7 @@ export async function findPlace({
     return { target: { name: DEFAULT_TOPIC, partition: 0 }, startOffset };
   }
   const answer = await service.topics.list(caller, { name: topic, consistency: "local" });
-  if (answer.kind === "fault") return answer.fault;
+  if (isFault(answer)) return answer;
   const [found] = answer.topics;
   if (found === undefined) return { code: "unknown-topic", topic };
   const { id, partitions } = found;

@@ -10,10 +10,11 @@
 import { DEAD_HEADER_PREFIX } from "../../core/base/dead-letters.ts";
 import { allocateInSlab } from "../../core/base/encoding/slab.ts";
 import { putVarint, varintLength } from "../../core/base/encoding/varint.ts";
+import { isFault, type Malformed } from "../../core/base/faults.ts";
 import { FRAME_HEADER_BYTES } from "../../core/entries/entry.ts";
 import { BATCH_TAGS, type EncodedBatch } from "../../core/entries/record-batch.ts";
 import { APPEND_RECORDS_MAX, decodeAppendRequest, RECORD_TAGS } from "./cairn-append.ts";
-import { Malformed, putLength, putUint, uintLength } from "./fields.ts";
+import { putLength, putUint, uintLength } from "./fields.ts";
 import { HEADER_NAME, HEADER_VALUE } from "./record-headers.ts";
 import type { AppendRequest } from "./rpc-messages.ts";
 
@@ -32,7 +33,7 @@ export function roomFor(requestBytes: number): number {
 export function decodeAppendInPlace(bytes: Uint8Array, room = 0): AppendRequest | Malformed {
   if (!scan.readRecords(bytes)) return decodeAppendRequest(bytes);
   const rest = decodeAppendRequest(bytes.subarray(scan.at));
-  if (rest instanceof Malformed || rest.records.length > 0 || rest.gzip !== null) {
+  if (isFault(rest) || rest.records.length > 0 || rest.gzip !== null) {
     return decodeAppendRequest(bytes);
   }
   return Object.assign(rest, { batch: scan.toBatch(bytes, room) });

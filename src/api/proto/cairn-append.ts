@@ -3,6 +3,7 @@
 
 import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../../core/base/encoding/varint.ts";
+import { isFault, type Malformed } from "../../core/base/faults.ts";
 import {
   type NewRecord,
   putNumber,
@@ -10,15 +11,7 @@ import {
   withExtras,
 } from "../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
-import {
-  bytesLength,
-  Malformed,
-  MessageReader,
-  putBytes,
-  putLength,
-  putUint,
-  uintLength,
-} from "./fields.ts";
+import { bytesLength, MessageReader, putBytes, putLength, putUint, uintLength } from "./fields.ts";
 import { Failure } from "./generated/messages.ts";
 import { bytes as bytesField, type Codec, message, repeated, text } from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
@@ -286,11 +279,11 @@ export const appendOnceRequest: Codec<{
 /** The records are views of `bytes`. */
 export function decodeAppendOnceRequest(bytes: Uint8Array): AppendOnceRequest | Malformed {
   const request = appendOnceRequest.decode(bytes);
-  if (request instanceof Malformed) return request;
+  if (isFault(request)) return request;
   const [first, second] = request.append;
   const isWhole = first !== undefined && second === undefined;
   const append = decodeAppendRequest(isWhole ? first : Buffer.concat(request.append));
-  return append instanceof Malformed ? append : { ...request, append };
+  return isFault(append) ? append : { ...request, append };
 }
 
 export const APPEND_BATCHES_MAX = 1024;
@@ -335,7 +328,7 @@ export function decodeAppendBatchesResponse(
     const fields = reader.message("AppendResult", RESULT_FIELDS);
     const decode = fields.next() === RESULT_APPENDED ? decodeAppendResponse : Failure.decode;
     const result = decode(fields.bytes());
-    if (result instanceof Malformed) return result;
+    if (isFault(result)) return result;
     results.push(result);
     reader.close(fields);
   }

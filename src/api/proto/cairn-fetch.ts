@@ -1,15 +1,8 @@
 // FetchResponse of proto/cairn/v1/log.proto, for both ends.
 
+import { isFault, type Malformed } from "../../core/base/faults.ts";
 import { decodeReadResponse, putReadResponse, readResponseLength } from "./cairn-read.ts";
-import {
-  bytesLength,
-  Malformed,
-  MessageReader,
-  putBytes,
-  putLength,
-  putUint,
-  uintLength,
-} from "./fields.ts";
+import { bytesLength, MessageReader, putBytes, putLength, putUint, uintLength } from "./fields.ts";
 import { Failure } from "./generated/messages.ts";
 import type { ReadResponse } from "./rpc-messages.ts";
 
@@ -56,7 +49,7 @@ export function decodeFetchResponse(bytes: Uint8Array): FetchResult[] | Malforme
       if (tag === ID) id = fields.uint();
       else result = (tag === READ ? decodeReadResponse : Failure.decode)(fields.bytes());
     }
-    if (result instanceof Malformed) return result;
+    if (isFault(result)) return result;
     if (result !== null) results.push({ id, result });
     reader.close(fields);
   }

@@ -3,16 +3,7 @@
 
 import { decodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import { FieldReader, putVarint, varintLength } from "../../core/base/encoding/varint.ts";
-
-/** The result of decoding bytes that are not the message. It is returned, never thrown. */
-export class Malformed {
-  /** Names the message, the field, the byte, and what is wrong. */
-  readonly what: string;
-
-  constructor(what: string) {
-    this.what = what;
-  }
-}
+import { type Malformed, malformed } from "../../core/base/faults.ts";
 
 const UINT32_MAX = 0xffff_ffff;
 
@@ -115,7 +106,7 @@ export class MessageReader {
 
   /** The first error, or null when the whole message was read. */
   get malformed(): Malformed | null {
-    return this.#what === null ? null : new Malformed(this.#what);
+    return this.#what === null ? null : malformed(this.#what);
   }
 
   #fail(what: string): 0 {

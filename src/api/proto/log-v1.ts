@@ -1,16 +1,9 @@
 // The messages of proto/log/v1/log.proto that produce and consume records. Each call of an
 // encoder returns a new Buffer, because gRPC keeps it.
 
+import type { Malformed } from "../../core/base/faults.ts";
 import type { RecordHeader } from "../../core/entries/record-batch.ts";
-import {
-  bytesLength,
-  type Malformed,
-  MessageReader,
-  putBytes,
-  putLength,
-  putUint,
-  uintLength,
-} from "./fields.ts";
+import { bytesLength, MessageReader, putBytes, putLength, putUint, uintLength } from "./fields.ts";
 import { bytes as bytesField, message, nested } from "./message.ts";
 import { headersLength, putHeaders } from "./record-headers.ts";
 

@@ -5,8 +5,9 @@
 
 import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../../core/base/encoding/varint.ts";
+import { isFault, type Malformed } from "../../core/base/faults.ts";
 import { type Steps, withoutPauses } from "../../core/base/steps.ts";
-import { Malformed, MessageReader } from "./fields.ts";
+import { MessageReader } from "./fields.ts";
 
 export interface Codec<Message> {
   encode(message: Message): Buffer;
@@ -281,8 +282,7 @@ export function reshaped<Message, Shape>(
   toWire: (shape: Shape) => Message,
   fromWire: (message: Message) => Shape | Malformed,
 ): Codec<Shape> {
-  const reshape = (read: Message | Malformed) =>
-    read instanceof Malformed ? read : fromWire(read);
+  const reshape = (read: Message | Malformed) => (isFault(read) ? read : fromWire(read));
   return {
     encode: (shape) => codec.encode(toWire(shape)),
     decode: (from) => reshape(codec.decode(from)),

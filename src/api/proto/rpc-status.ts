@@ -1,7 +1,7 @@
 // google.rpc.Status with the details that we use, as it travels in the trailer of a failed call.
 // src/api/service/fault-status.ts decides what a failure looks like.
 
-import { Malformed } from "./fields.ts";
+import { isFault, type Malformed } from "../../core/base/faults.ts";
 import {
   bytes,
   type Codec,
@@ -77,11 +77,11 @@ export const rpcStatus: Codec<RpcStatus> = {
   encode: (status) => STATUS.encode({ ...status, details: status.details.map(packed) }),
   decode: (from) => {
     const status = STATUS.decode(from);
-    if (status instanceof Malformed) return status;
+    if (isFault(status)) return status;
     const details: StatusDetail[] = [];
     for (const any of status.details) {
       const detail = unpacked(any);
-      if (detail instanceof Malformed) return detail;
+      if (isFault(detail)) return detail;
       if (detail !== null) details.push(detail);
     }
     return { ...status, details };
@@ -110,15 +110,15 @@ function packed(detail: StatusDetail): typeof ANY.empty {
 function unpacked({ type, value }: typeof ANY.empty): StatusDetail | Malformed | null {
   if (type === TYPE_PREFIX + LOCALIZED_MESSAGE.name) {
     const read = LOCALIZED_MESSAGE.decode(value);
-    return read instanceof Malformed ? read : { kind: "localized-message", ...read };
+    return isFault(read) ? read : { kind: "localized-message", ...read };
   }
   if (type === TYPE_PREFIX + ERROR_INFO.name) {
     const read = ERROR_INFO.decode(value);
-    return read instanceof Malformed ? read : { kind: "error-info", ...read };
+    return isFault(read) ? read : { kind: "error-info", ...read };
   }
   if (type !== TYPE_PREFIX + RETRY_INFO.name) return null;
   const read = RETRY_INFO.decode(value);
-  if (read instanceof Malformed) return read;
+  if (isFault(read)) return read;
   const { seconds, nanos } = read.retryDelay ?? DURATION.empty;
   return { kind: "retry-info", retryDelayMs: seconds * 1000 + Math.ceil(nanos / 1e6) };
 }

@@ -2,7 +2,7 @@
 // generated from the .proto files. This file replaces the codecs of the few messages that need a
 // further check, or that have another shape in the client and the service than on the wire.
 
-import { Malformed } from "./fields.ts";
+import { malformed } from "../../core/base/faults.ts";
 import * as messages from "./generated/messages.ts";
 import { GENERATED_RPCS as generated } from "./generated/rpcs.ts";
 import { type Codec, reshaped } from "./message.ts";
@@ -59,7 +59,7 @@ const keysRequest: Codec<KeysRequest> = reshaped(
   (request) => {
     const act = KEY_ACTS.find((each) => each === request.act);
     if (act !== undefined) return { ...request, act };
-    return new Malformed(`GossipKeysRequest field 1: the act is one of ${KEY_ACTS.join(", ")}`);
+    return malformed(`GossipKeysRequest field 1: the act is one of ${KEY_ACTS.join(", ")}`);
   },
 );
 
@@ -68,7 +68,7 @@ const roundTripRequest: Codec<messages.RoundTripRequest> = reshaped(
   (request) => request,
   (request) => {
     if (request.to !== "") return request;
-    return new Malformed("RoundTripRequest field 2: `to` must name a member");
+    return malformed("RoundTripRequest field 2: `to` must name a member");
   },
 );
 
@@ -81,7 +81,7 @@ const commitCursorRequest: Codec<CommitCursorRequest> = reshaped(
   }),
   ({ expectedOffset, expectNone, ...request }) => {
     if (expectNone && expectedOffset !== null) {
-      return new Malformed("CommitCursorRequest: expected_offset and expect_none are both set");
+      return malformed("CommitCursorRequest: expected_offset and expect_none are both set");
     }
     return { ...request, expected: expectNone ? null : (expectedOffset ?? undefined) };
   },

@@ -22,7 +22,34 @@ export interface InFlightBounds {
   readonly proposedBytesMax: number;
 }
 
-export type Respond = (answer: Answer) => void;
+/** The kind of answer that each kind of request gets if it succeeds. */
+const ANSWER_KINDS = {
+  append: "appended",
+  "fetch-partitions": "fetched-partitions",
+  "read-topics": "topics",
+  "read-sizes": "sizes",
+  "adopt-objects": "done",
+  "find-unlisted": "unlisted",
+  "group-member": "group-member",
+  "read-groups": "groups",
+  "read-partitions": "partitions",
+  "read-transactions": "transactions",
+  "read-cursors": "cursors",
+  "check-tail": "tail",
+  "change-membership": "done",
+  "transfer-leadership": "done",
+  "begin-backup": "backup-begun",
+  "read-backup": "backup-part",
+  cancel: "done",
+} as const satisfies Record<RequestKind, Answer["kind"]>;
+
+export type RequestKind = ClientRequest["kind"];
+export type AnswerTo<Kind extends RequestKind> = Extract<
+  Answer,
+  { kind: (typeof ANSWER_KINDS)[Kind] }
+>;
+export type Appended = AnswerTo<"append">;
+export type Respond<Kind extends RequestKind = "append"> = (answer: AnswerTo<Kind> | Fault) => void;
 
 interface Waiting {
   readonly request: ClientRequest;
@@ -31,7 +58,7 @@ interface Waiting {
   /** How many requests of clients it stands for. */
   readonly count: number;
   /** Null once it was cancelled; the node may still hold it. */
-  respond: Respond | null;
+  respond: Respond<RequestKind> | null;
 }
 
 /** When a client may repeat a request that was refused because too many are in flight. */
@@ -89,14 +116,19 @@ export class InFlight {
    * Sends a request to the node, for `count` requests of clients. `respond` is called exactly once,
    * perhaps before this returns.
    */
-  ask(request: ClientRequest, deadline: Instant, respond: Respond, count = 1): void {
+  ask<Request extends ClientRequest>(
+    request: Request,
+    deadline: Instant,
+    respond: Respond<Request["kind"]>,
+    count = 1,
+  ): void {
     const { requestId } = request;
     const fault = this.#refusal(request, count);
     if (fault !== null) {
-      respond({ kind: "fault", requestId, fault });
+      respond(fault);
       return;
     }
-    const waiting: Waiting = { request, deadline, count, respond };
+    const waiting: Waiting = { request, deadline, count, respond: respond as Respond<RequestKind> };
     this.onDeadline();
     this.#size += count;
     if (isIdle(request)) this.#idle++;
@@ -123,7 +155,7 @@ export class InFlight {
     this.#proposedBytes += bytesOf(request);
     if (this.#host?.offer(request) === true) return;
     this.#forget(requestId);
-    respond?.({ kind: "fault", requestId, fault: this.#reasonNotTaken() });
+    respond?.(this.#reasonNotTaken());
   }
 
   /** Gives the node the appends for which it has room now. */
@@ -156,7 +188,7 @@ export class InFlight {
 
   answer(answer: Answer): void {
     const waiting = this.#forget(answer.requestId);
-    waiting?.respond?.(answer);
+    waiting?.respond?.(unwrap(waiting.request, answer));
     if (this.#queued.size > 0) this.#passQueued();
   }
 
@@ -168,7 +200,7 @@ export class InFlight {
     waiting.respond = null;
     if (this.#queued.has(requestId)) this.#forget(requestId);
     else this.release(requestId);
-    respond({ kind: "fault", requestId, fault });
+    respond(fault);
   }
 
   /** Makes the node release what it holds for this request, also after its answer. */
@@ -224,6 +256,13 @@ export class InFlight {
     assertSum(this.#proposedBytes, this.#waiting.size - this.#queued.size);
     return waiting;
   }
+}
+
+/** Takes a fault out of the node's message, so that the service sees `Result | Fault` everywhere. */
+function unwrap({ kind }: ClientRequest, answer: Answer): AnswerTo<RequestKind> | Fault {
+  if (answer.kind === "fault") return answer.fault;
+  assert(answer.kind === ANSWER_KINDS[kind], "the node answers what it was asked", answer.kind);
+  return answer;
 }
 
 function overloaded(what: string): Fault {

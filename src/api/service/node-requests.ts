@@ -2,8 +2,7 @@
 // client goes away. Except for reads, which are checked again when the records are there, access is
 // checked before a request comes here.
 
-import { assert } from "../../core/base/assert.ts";
-import type { Fault } from "../../core/base/faults.ts";
+import { type Fault, isFault } from "../../core/base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../../core/base/ids.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import type { Control, Draft, Entry } from "../../core/entries/entry.ts";
@@ -32,25 +31,29 @@ import type { Producer } from "../../core/state/producers.ts";
 import type { FoundPartition } from "../../core/state/topic-state.ts";
 import type { Consistency } from "../proto/generated/messages.ts";
 import { type Access, needFor } from "./access.ts";
-import { isDraft } from "./appends/batch-admission.ts";
 import type { Caller, CallSpan } from "./caller.ts";
-import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
-import { ChargedReads } from "./memory/charged-reads.ts";
+import {
+  type AnswerTo,
+  type Appended,
+  InFlight,
+  type InFlightBounds,
+  type RequestKind,
+  type Respond,
+} from "./in-flight.ts";
+import { ChargedReads, type FetchRequest } from "./memory/charged-reads.ts";
 import { ResponseMemory } from "./memory/responses.ts";
 import type { Slices } from "./slices.ts";
 
 export type Done = { readonly kind: "done" };
-export type Faulted = { readonly kind: "fault"; readonly fault: Fault };
-type Appended = Extract<Answer, { kind: "appended" }>;
+export const DONE: Done = { kind: "done" };
 export type Tail = Extract<Answer, { kind: "tail" }>;
 
 type Unnumbered<Request> = Request extends ClientRequest ? Omit<Request, "requestId"> : never;
 export type NodeRequest = Unnumbered<ClientRequest>;
 
+type AppendToNode = Extract<ClientRequest, { kind: "append" }>;
 /** The conditions of an append. */
-export type AppendConditions = Partial<
-  Omit<Extract<ClientRequest, { kind: "append" }>, "kind" | "requestId" | "draft">
->;
+export type AppendConditions = Partial<Omit<AppendToNode, "kind" | "requestId" | "draft">>;
 
 /** What to read. Without `topic`: the default one. */
 export type Fetch = Omit<FetchPart, "topic"> & { readonly topic?: TopicPlace };
@@ -64,6 +67,7 @@ export const NO_LEADER: Fault = { code: "not-leader", leader: null, address: nul
 const CATCH_UP_MAX: Micros = millis(1000);
 /** The node has not opened its log yet. */
 export const OPENING: Fault = { code: "not-serving", state: "opening" };
+const STOPPING: Fault = { code: "not-serving", state: "stopping" };
 const SETTINGS_CHANGED: Fault = {
   code: "overloaded",
   what: "the settings have just changed",
@@ -101,7 +105,7 @@ export class NodeRequests {
     this.memory = new ResponseMemory(bounds.responseBytesMax, clock);
     this.reads = new ChargedReads(this.inFlight, this.memory, ({ topic, from, notBefore }) => {
       const found = this.partition(topic);
-      if ("code" in found || notBefore !== undefined) return 0;
+      if (isFault(found) || notBefore !== undefined) return 0;
       return from < (found.offloaded?.localStart ?? 0) ? 0 : found.stableOffset - from;
     });
     this.#clock = clock;
@@ -142,26 +146,32 @@ export class NodeRequests {
   }
 
   /** The caller is null for a request of a stream, which ends by itself. */
-  ask(caller: Caller | null, request: NodeRequest, timeout = this.timeout): Promise<Answer> {
+  ask<Request extends NodeRequest>(
+    caller: Caller | null,
+    request: Request,
+    timeout = this.timeout,
+  ): Promise<AnswerTo<Request["kind"]> | Fault> {
     return new Promise((resolve) => {
       const requestId = this.inFlight.nextId();
-      this.#send(caller, { requestId, ...request }, after(this.#clock.now(), timeout), resolve);
+      const numbered = { requestId, ...(request as NodeRequest) };
+      this.#send(
+        caller,
+        numbered,
+        after(this.#clock.now(), timeout),
+        resolve as Respond<RequestKind>,
+      );
     });
   }
 
   /** Appends an entry, and passes the answer to `respond`. */
   append(
     caller: Caller | null,
-    draft: Draft | Fault,
+    draft: Draft,
     conditions: AppendConditions,
     respond: Respond,
   ): void {
     const requestId = this.inFlight.nextId();
-    if (!isDraft(draft)) {
-      respond({ kind: "fault", requestId, fault: draft });
-      return;
-    }
-    const request: ClientRequest = Object.assign(plainAppend(requestId, draft), conditions);
+    const request = Object.assign(plainAppend(requestId, draft), conditions);
     this.#send(caller, request, after(this.#clock.now(), this.timeout), respond);
   }
 
@@ -179,22 +189,21 @@ export class NodeRequests {
   gather<Request>(
     requests: Iterable<Request>,
     append: (request: Request, respond: Respond) => Fault | null,
-  ): Promise<(Appended | Faulted)[]> {
+  ): Promise<(Appended | Fault)[]> {
     return new Promise((resolve) => {
-      const results: (Appended | Faulted)[] = [];
+      const results: (Appended | Fault)[] = [];
       let count = 0;
       // The loop counts as one, because an answer may come before it ends.
       let open = 1;
       for (const request of requests) {
         const nth = count++;
-        const respond = (answer: Answer | Faulted) => {
-          results[nth] =
-            answer.kind === "appended" ? answer : { kind: "fault", fault: faultOf(answer) };
+        const respond: Respond = (answer) => {
+          results[nth] = answer;
           if (--open === 0) resolve(results);
         };
         open++;
         const fault = append(request, respond);
-        if (fault !== null) respond({ kind: "fault", fault });
+        if (fault !== null) respond(fault);
       }
       if (--open === 0) resolve(results);
     });
@@ -205,8 +214,9 @@ export class NodeRequests {
     caller: Caller,
     control: Control,
     conditions: AppendConditions = {},
-  ): Promise<Done | Faulted> {
-    return doneIf(await this.appendControl(caller, control, conditions), "appended");
+  ): Promise<Done | Fault> {
+    const answer = await this.appendControl(caller, control, conditions);
+    return isFault(answer) ? answer : DONE;
   }
 
   /** Appends a control entry, and returns the node's full answer, which has the entry's index. */
@@ -214,7 +224,7 @@ export class NodeRequests {
     caller: Caller,
     control: Control,
     conditions: AppendConditions = {},
-  ): Promise<Answer> {
+  ): Promise<Appended | Fault> {
     const draft = controlDraft(control, this.#clock.wall());
     return this.ask(caller, { kind: "append", draft, expectedEndOffset: null, ...conditions });
   }
@@ -236,14 +246,13 @@ export class NodeRequests {
       expectedEndOffset: null,
       transaction,
     });
-    return (answer.kind === "appended" ? answer.producer : null) ?? faultOf(answer);
+    return isFault(answer) ? answer : (answer.producer ?? STOPPING);
   }
 
   /** The end of a partition. Waits for the leader until the client's deadline, if it has one. */
-  async tail(caller: Caller, topic = DEFAULT_PLACE): Promise<Tail | Faulted> {
+  tail(caller: Caller, topic = DEFAULT_PLACE): Promise<Tail | Fault> {
     const within = Math.min(caller.timeout ?? this.timeout, TAIL_TIMEOUT_MAX) as Micros;
-    const answer = await this.ask(caller, { kind: "check-tail", within, topic }, within);
-    return answer.kind === "tail" ? answer : faulted(answer);
+    return this.ask(caller, { kind: "check-tail", within, topic }, within);
   }
 
   /**
@@ -255,13 +264,13 @@ export class NodeRequests {
     request: Fetch,
     end: number | null = null,
     timeout?: Micros,
-  ): Promise<Fetched | Faulted> {
+  ): Promise<Fetched | Fault> {
     const until = after(this.#clock.now(), timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
     const { notBefore: _, ...byOffset } = request;
     for (let next = request; ;) {
       const left = Math.max(0, until - this.#clock.now()) as Micros;
       const answer = await this.fetch(caller, next, left);
-      if (answer.kind !== "fetched" || answer.entries.length > 0 || answer.isHeld) return answer;
+      if (isFault(answer) || answer.entries.length > 0 || answer.isHeld) return answer;
       const { endOffset, nextOffset: from = endOffset } = answer;
       if (from >= (end ?? Infinity) || (!request.wait && from >= endOffset)) return answer;
       next = { ...byOffset, from };
@@ -269,28 +278,28 @@ export class NodeRequests {
   }
 
   /** Without `timeout`, a fetch that waits at the end of the log has none. */
-  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
+  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Fault> {
     const read = () => this.#fetch(caller, request, timeout);
     const answer = await this.confirmed(caller, read);
-    if (answer.kind !== "fault" || !isPastEnd(answer.fault)) return answer;
+    if (!isFault(answer) || !isPastEnd(answer)) return answer;
     // The record may exist, and this member may not have it yet.
     const within = Math.min((caller.timeout ?? this.timeout) / 2, CATCH_UP_MAX) as Micros;
     const tail = await this.ask(caller, { kind: "check-tail", within }, within);
     // Local reads need no leader. Without one, this member's end is all that is known.
-    if (tail.kind === "tail" || this.status()?.leader === null) return read();
-    return { kind: "fault", fault: { code: "not-serving", state: "mending" } };
+    if (!isFault(tail) || this.status()?.leader === null) return read();
+    return { code: "not-serving", state: "mending" };
   }
 
-  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
+  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Fault> {
     const part = { ...request, topic: request.topic ?? DEFAULT_PLACE };
     const usual = request.wait ? NO_TIMEOUT : this.timeout;
     // The client has got all that it wanted of the previous answer.
     caller.responses?.complete();
     const result = await this.read(caller, part, timeout ?? usual);
-    if ("code" in result) return { kind: "fault", fault: result };
+    if (isFault(result)) return result;
     // The policy may have changed since the request was made.
     const fault = this.#access.refusal(caller, needFor(request.topic, "read"));
-    return fault === null ? { kind: "fetched", ...result } : { kind: "fault", fault };
+    return fault === null ? { kind: "fetched", ...result } : fault;
   }
 
   /** Reads one partition as far as this member has it, without a check of access. */
@@ -304,7 +313,7 @@ export class NodeRequests {
       const { bytesMax } = part;
       const request = { kind: "fetch-partitions", requestId, parts: [part], bytesMax } as const;
       this.#send(caller, request, after(this.#clock.now(), timeout), (answer) => {
-        if (answer.kind !== "fetched-partitions") resolve(faultOf(answer));
+        if (isFault(answer)) resolve(answer);
         else resolve((answer.parts[0] as FetchedPart<Entry>).result);
       });
     });
@@ -313,7 +322,7 @@ export class NodeRequests {
   /** Where the records of a partition begin and end on this member. */
   async bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
     const found = this.partition(place);
-    if (!("code" in found && ABSENT.has(found.code))) return found;
+    if (!(isFault(found) && ABSENT.has(found.code))) return found;
     return (await this.freshen(caller, "linearizable")) ?? this.partition(place);
   }
 
@@ -325,8 +334,8 @@ export class NodeRequests {
   /** Returns a topic's settings. A topic that is still being restored is found only with its id. */
   settingsOf({ name, id }: Pick<TopicPlace, "name" | "id">): TopicSettings | undefined {
     let found = this.partition({ name, partition: 0 });
-    if ("code" in found && id !== undefined) found = this.partition({ name, partition: 0, id });
-    return "code" in found ? undefined : found.settings;
+    if (isFault(found) && id !== undefined) found = this.partition({ name, partition: 0, id });
+    return isFault(found) ? undefined : found.settings;
   }
 
   /** The last batches of a producer in a partition, committed or not. */
@@ -343,14 +352,11 @@ export class NodeRequests {
    * A member that is behind, or has just started, may not know yet what exists. So if `read` finds
    * nothing, this member catches up and reads again.
    */
-  async confirmed<Result extends { readonly kind: string; readonly fault?: Fault }>(
-    caller: Caller,
-    read: () => Promise<Result>,
-  ): Promise<Result | Faulted> {
+  async confirmed<Result>(caller: Caller, read: () => Promise<Result>): Promise<Result | Fault> {
     const first = await read();
-    if (first.fault === undefined || !ABSENT.has(first.fault.code)) return first;
+    if (!isFault(first) || !ABSENT.has(first.code as Fault["code"])) return first;
     const fault = await this.freshen(caller, "linearizable");
-    return fault === null ? read() : { kind: "fault", fault };
+    return fault === null ? read() : fault;
   }
 
   /**
@@ -367,7 +373,7 @@ export class NodeRequests {
     const before = read();
     const within = mayFollow && { within: this.timeout };
     const answer = await this.ask(caller, { kind: "check-tail", ...within });
-    if (answer.kind !== "tail") return faultOf(answer);
+    if (isFault(answer)) return answer;
     return read() === before ? null : SETTINGS_CHANGED;
   }
 
@@ -375,8 +381,7 @@ export class NodeRequests {
   async freshen(caller: Caller, consistency: Consistency): Promise<Fault | null> {
     if (consistency === "linearizable") {
       const tail = await this.tail(caller);
-      if (tail.kind === "fault")
-        return tail.fault.code === "deadline-exceeded" ? NO_LEADER : tail.fault;
+      if (isFault(tail)) return tail.code === "deadline-exceeded" ? NO_LEADER : tail;
     }
     if (consistency !== "leader" && this.raft()?.role === "leader") return null;
     const status = this.status();
@@ -385,24 +390,34 @@ export class NodeRequests {
     return null;
   }
 
-  #send(caller: Caller | null, request: ClientRequest, deadline: Instant, respond: Respond): void {
+  #send<Request extends ClientRequest>(
+    caller: Caller | null,
+    request: Request,
+    deadline: Instant,
+    respond: Respond<Request["kind"]>,
+  ): void {
     if (caller === null) {
       this.inFlight.ask(request, deadline, respond);
       return;
     }
     if (caller.isGone) {
-      respond({ kind: "fault", requestId: request.requestId, fault: { code: "cancelled" } });
+      respond({ code: "cancelled" });
       return;
     }
     caller.whenDisconnected(() => this.reads.cancel(request.requestId, { code: "cancelled" }));
-    const answered: Respond = (answer) => {
+    const answered: Respond<RequestKind> = (answer) => {
       caller.whenDisconnected(null);
       traceAppend(caller.origin.span, answer, this.#clock);
-      respond(answer);
+      (respond as Respond<RequestKind>)(answer);
     };
     if (request.kind === "fetch-partitions" && caller.responses !== null)
-      this.reads.ask(request, deadline, caller.responses, answered);
-    else this.inFlight.ask(request, deadline, answered);
+      this.reads.ask(
+        request as FetchRequest,
+        deadline,
+        caller.responses,
+        answered as Respond<"fetch-partitions">,
+      );
+    else this.inFlight.ask<ClientRequest>(request, deadline, answered);
   }
 }
 
@@ -414,31 +429,13 @@ export function isPastEnd(fault: Fault): fault is Extract<Fault, { code: "offset
 /** Records in the trace when the append was on the leader's disk, and when a majority had it. */
 export function traceAppend(
   span: CallSpan | null,
-  answer: Answer,
+  answer: AnswerTo<RequestKind> | Fault,
   clock: Pick<Clock, "now">,
 ): void {
-  if (span === null || answer.kind !== "appended") return;
+  if (span === null || isFault(answer) || answer.kind !== "appended") return;
   const { durableAt } = answer;
   if (durableAt !== null) span.event("sync", Math.max(0, clock.now() - durableAt) as Micros);
   span.event("replicate", 0 as Micros);
-}
-
-/** Why a request failed that has no answer of this kind. */
-export function faulted(answer: Answer | Faulted): Faulted {
-  assert(answer.kind === "fault", "the node answers what it was asked", answer.kind);
-  return answer;
-}
-
-/** The fault in an unexpected answer. A stopping node may answer with another kind. */
-export function faultOf(answer: Answer | Faulted): Fault {
-  return answer.kind === "fault" ? answer.fault : { code: "not-serving", state: "stopping" };
-}
-
-/**
- * For a request without a result: "done" if the answer has the expected kind, or else its fault.
- */
-export function doneIf(answer: Answer | Faulted, kind: Answer["kind"]): Done | Faulted {
-  return answer.kind === kind ? { kind: "done" } : { kind: "fault", fault: faultOf(answer) };
 }
 
 /** The answer of a follower to a request for the leader. */
@@ -449,7 +446,7 @@ export function notLeaderOf({ name, leader, members }: NodeStatus): Fault {
 }
 
 /** Builds an unconditional append. Records get the empty fencing token, so that a fenced partition refuses them. */
-function plainAppend(requestId: RequestId, draft: Draft): ClientRequest {
+function plainAppend(requestId: RequestId, draft: Draft): AppendToNode {
   return draft.kind === "records"
     ? { kind: "append", requestId, draft, expectedEndOffset: null, fencingToken: "" }
     : { kind: "append", requestId, draft, expectedEndOffset: null };

@@ -7,8 +7,8 @@ import {
   appendBatchesRequest,
   decodeAppendBatchesResponse,
 } from "../../api/proto/cairn-append.ts";
-import type { Malformed } from "../../api/proto/fields.ts";
 import { RPC } from "../../api/proto/rpcs.ts";
+import type { Malformed } from "../../core/base/faults.ts";
 import { CairnError, errorOfFailure, unsent } from "../errors.ts";
 
 /** One attempt to append a batch. */

@@ -3,9 +3,9 @@
 // after an unexpected answer the log is asked which of them it still has.
 
 import { recordsOfBatch } from "../../api/proto/cairn-read.ts";
-import { Malformed } from "../../api/proto/fields.ts";
 import { NO_SEQUENCE, type TopicTarget } from "../../api/proto/rpc-messages.ts";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
+import { isFault } from "../../core/base/faults.ts";
 import { type NewRecord, TRANSIENT_EPOCH_MIN } from "../../core/entries/record-batch.ts";
 import { appendAsCall, type Call, checkTailCall, readBatchCall } from "../calls.ts";
 import type { Routes } from "../connection/routes.ts";
@@ -190,7 +190,7 @@ async function findRecord(
     // The log extends beyond this offset, so a gap, compaction or an open transaction hides the record.
     if (batch === undefined || batch.offset > mark.offset) return "absent";
     const records = recordsOfBatch(batch.codec === 0 ? batch : decompress(batch));
-    if (records instanceof Malformed) return "kept";
+    if (isFault(records)) return "kept";
     const record = records.find(({ offsetDelta }) => batch.offset + offsetDelta === mark.offset);
     // Later records with the same key may have replaced it.
     if (record === undefined) return records.length < batch.count ? "kept" : "lost";

@@ -1,7 +1,7 @@
 // What a reader has received and the program has not taken yet, in the order of arrival. Batches
 // stay encoded until their turn, so the bytes of the responses are all the memory that they need.
 
-import { Malformed } from "../../api/proto/fields.ts";
+import { isFault } from "../../core/base/faults.ts";
 import type { ReadBatch } from "../../core/entries/record-batch.ts";
 import { CairnError } from "../errors.ts";
 import { addRecords, type LogRecord } from "./reader.ts";
@@ -127,7 +127,7 @@ function takeFrom(item: Item, recordsMax: number): LogRecord[] | CairnError {
     const batch = content.pop();
     if (batch === undefined) break;
     const added = addRecords(records, batch, from, origin.end, origin.label);
-    if (added instanceof Malformed) return new CairnError("damaged", added.what);
+    if (isFault(added)) return new CairnError("damaged", added.what);
     bytes += added;
   }
   if (records.length > recordsMax) return records.splice(0, recordsMax);

@@ -13,7 +13,7 @@
 
 import { assert, assertOnlyLive } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
-import type { Fault, GroupFault } from "../base/faults.ts";
+import { type Fault, type GroupFault, isFault } from "../base/faults.ts";
 import {
   after,
   earlier,
@@ -159,7 +159,7 @@ export class ServerAssignedGroup implements LedGroup {
   #join(now: Instant, id: RequestId, request: JoinRequest): void {
     const isKafka = this.#members.get(request.member)?.consumer !== undefined;
     const member = isKafka ? OTHER_CLIENT : this.#enter(now, request, request);
-    if ("code" in member) this.#refuse(id, member);
+    if (isFault(member)) this.#refuse(id, member);
     else this.#host.answer(id, this.#assigned(member));
   }
 
@@ -249,7 +249,7 @@ export class ServerAssignedGroup implements LedGroup {
     const member =
       this.#validateEpoch(request, known) ??
       (terms === known ? known : this.#enter(now, request, terms));
-    if ("code" in member) {
+    if (isFault(member)) {
       this.#refuse(id, member);
       return;
     }

@@ -4,6 +4,7 @@
 
 import { assert, assertOnlyLive } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
+import { isFault } from "../base/faults.ts";
 import { after, type Instant, millis } from "../base/ids.ts";
 import { ENTRY_OBJECT_BYTES } from "../entries/entry.ts";
 import type { ObjectRow } from "../state/offload-checkpoint.ts";
@@ -96,7 +97,7 @@ export class ObjectCache {
     const keys = blocks.map((block) => keyOf(object, block));
     this.#idleAt = after(now, IDLE);
     this.#loads.start(keys, object, extent, (read, later) => {
-      if ("code" in read) this.#loads.fail(later, keys, read);
+      if (isFault(read)) this.#loads.fail(later, keys, read);
       else this.#keep(later, object, extent, read, urgency);
     });
     for (const block of blocks) this.#loads.wait(keyOf(object, block), block.partition);

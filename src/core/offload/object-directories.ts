@@ -2,7 +2,7 @@
 // not be read. Searches go around those.
 
 import { assert, assertAtMost } from "../base/assert.ts";
-import type { Fault } from "../base/faults.ts";
+import { type Fault, isFault } from "../base/faults.ts";
 import { after, type Instant, type LogIndex, type PartitionId } from "../base/ids.ts";
 import type { ObjectRow, OffloadedTopic } from "../state/offload-checkpoint.ts";
 import { type Directory, decodeDirectory } from "./object-format.ts";
@@ -76,9 +76,9 @@ export class ObjectDirectories {
     if (known !== null) return known;
     if (!loads.isLoading(name) && loads.hasRoom(cost, asker !== null)) {
       loads.start([name], object, directoryRangeOf(object), (read, later) => {
-        const decoded = "code" in read ? read : decodeDirectory(read, object);
+        const decoded = isFault(read) ? read : decodeDirectory(read, object);
         const result = typeof decoded === "string" ? corruptObject(name, 0, decoded) : decoded;
-        if ("code" in result) this.#fail(later, id, object, result);
+        if (isFault(result)) this.#fail(later, id, object, result);
         else this.#keep(name, { index, cost, ...result });
       });
     }

@@ -3,7 +3,7 @@
 
 import { assertAtMost, assertOnlyLive } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { Fault } from "../base/faults.ts";
+import { type Fault, isFault } from "../base/faults.ts";
 import { after, type Instant, type Micros, millis, type PartitionId } from "../base/ids.ts";
 import type { ObjectRow } from "../state/offload-checkpoint.ts";
 import { type ByteRange, type ObjectSource, readRange } from "./object-reads.ts";
@@ -85,7 +85,7 @@ export class ObjectLoads {
     this.#bytes += range.bytes;
     readRange(this.#store, object, range, (read, now) => {
       for (const key of keys) this.#waiting.delete(key);
-      if (!("code" in read)) for (const key of keys) this.#failures.delete(key);
+      if (!isFault(read)) for (const key of keys) this.#failures.delete(key);
       this.#count--;
       this.#bytes -= range.bytes;
       then(read, now);

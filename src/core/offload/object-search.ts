@@ -2,7 +2,7 @@
 // offsets, so a search reads directories: each says whether to look before it, in it or after it.
 // A search keeps no state. It starts anew from the cached directories whenever it is asked.
 
-import type { Fault } from "../base/faults.ts";
+import { type Fault, isFault } from "../base/faults.ts";
 import { after, type Instant, millis, type Offset } from "../base/ids.ts";
 import { NO_REACH, type Reach, reaches } from "../entries/offload.ts";
 import type { ObjectRow, OffloadedPartition, OffloadedTopic } from "../state/offload-checkpoint.ts";
@@ -55,12 +55,12 @@ export class ObjectSearch {
       bad.length === 0 ? [] : detoursIn(range, topic.objects, bad, this.#probesAtOnce);
     for (const nth of detours) {
       const directory = this.#directories.get(now, topic, nth, partition.id);
-      if (directory !== "loading" && !("code" in directory)) return { nth, directory };
+      if (directory !== "loading" && !isFault(directory)) return { nth, directory };
     }
     if (detours.length > 0) return "loading";
     const directory = this.#directories.get(now, topic, probe, partition.id);
     if (directory === "loading") return directory;
-    if (!("code" in directory)) return { nth: probe, directory };
+    if (!isFault(directory)) return { nth: probe, directory };
     this.#retryOne(now, topic, range, bad);
     // The records count as damaged only if every object that may have them is.
     const fault = bad.find((each) => each.fault.code !== "damaged")?.fault ?? directory;

@@ -4,9 +4,8 @@
 import { connect as connectHttp2 } from "node:http2";
 import { status } from "@grpc/grpc-js";
 import { beforeAll, describe, expect, test } from "vitest";
-import { Malformed } from "../../../src/api/proto/fields.ts";
 import { rpcStatus } from "../../../src/api/proto/rpc-status.ts";
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { TestServer } from "../../api/service/grpc-harness.ts";
 import { SecuredServers } from "../../api/service/secured-servers.ts";
@@ -94,7 +93,7 @@ describe("the book's client as root", () => {
     expect([error.code, error.details]).toEqual([404, "offset out of range: 1"]);
     const [bytes] = error.metadata.get("grpc-status-details-bin");
     const status = rpcStatus.decode(bytes as Buffer);
-    if (status instanceof Malformed) throw new Error(status.what);
+    if (isFault(status)) throw new Error(status.what);
     expect(status).toMatchObject({ code: 404, message: "offset out of range: 1" });
     expect(status.details[0]).toEqual({
       kind: "localized-message",

@@ -213,9 +213,7 @@ describe("the window", () => {
     await configure({ idempotencyWindowMs: 120_000 });
     expect((await put("k", "other")).json.offset).toBe(1);
     for (const idempotencyWindowMs of [0.5, -1, 31 * 86_400_000])
-      expect(await configure({ idempotencyWindowMs })).toMatchObject({
-        fault: { code: "malformed" },
-      });
+      expect(await configure({ idempotencyWindowMs })).toMatchObject({ code: "malformed" });
   });
 });
 

@@ -361,7 +361,7 @@ describe("records", () => {
     const desk = await start();
     for (const text of ["a", "b", "c"]) await produce(desk, text);
     const trimmed = await desk.service.admin.trim(new Caller("root"), 2);
-    expect(trimmed.kind).not.toBe("fault");
+    expect(trimmed).toMatchObject({ kind: "trimmed" });
     expect(linesOf(await ask(desk, "GET", "/records"))).toMatchObject([{ offset: 2 }]);
     expect((await ask(desk, "GET", "/records?from=0")).status).toBe(404);
   });

@@ -183,10 +183,7 @@ test.each([
   "a member that may have missed `access enable` lists no rights: %#",
   async (api, request) => {
     const { ask, service } = await startWorld();
-    vi.spyOn(service.node, "ask").mockResolvedValue({
-      kind: "fault",
-      fault: { code: "disk-full" },
-    } as never);
+    vi.spyOn(service.node, "ask").mockResolvedValue({ code: "disk-full" });
     await expect(ask(api, request)).rejects.toThrow(/leader/);
   },
 );

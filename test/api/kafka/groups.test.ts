@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import * as APIS from "../../../src/api/kafka/protocol/group-apis.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { decodeTopicLists, encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import {
   decodeGroupChange,
@@ -346,7 +347,7 @@ test("a pattern follows topics that come and go, over several pages", async () =
   expect(await shareAfter({ subscribedTopicNames: ["open"] })).toEqual([2, 3, 4]);
   expect(await shareAfter({ subscribedTopicRegex: "" })).toEqual([2]);
   const all = await run(service.topics.read(root, null));
-  expect("code" in all || all.map(({ name }) => name.at(-1)).join("")).toBe("aa123456789tns");
+  expect(isFault(all) || all.map(({ name }) => name.at(-1)).join("")).toBe("aa123456789tns");
 });
 
 test("neither a name, a pattern nor another member's id reaches a forbidden topic", async () => {

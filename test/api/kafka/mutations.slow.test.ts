@@ -15,6 +15,7 @@ import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import { ELEMENTS_MAX, MalformedMessage, Reader } from "../../../src/api/kafka/protocol/wire.ts";
 import { concat, writeU32 } from "../../../src/core/base/encoding/bytes.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import {
@@ -102,7 +103,7 @@ test("a mutated batch with a valid checksum is refused, or can be read and compa
   let accepted = 0;
   for (let left = cases(5000); left > 0; left--) {
     const checked = checkKafkaBatch(batchOf(mutator.next()), REAL_PACKING, 10_000);
-    if ("refusal" in checked) continue;
+    if (isFault(checked)) continue;
     accepted++;
     const records = read(checked.body);
     expect(records).toHaveLength(checked.count);

@@ -19,6 +19,7 @@ import {
   ListTransactions,
   WriteTxnMarkers,
 } from "../../../src/api/kafka/protocol/transaction-apis.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
 import { CASES, startWorld } from "./handler-cases.ts";
@@ -126,7 +127,7 @@ test("the log directory has the sizes of the partitions that the client may see"
     { logDir: "/data", topics: [{ name: "default" }, { name: "wages" }] },
   ]);
   const sizes = await run(service.node.ask(null, { kind: "read-sizes" }));
-  const size = sizes.kind === "sizes" ? sizes.diskSizes.get(1 as never) : 0;
+  const size = isFault(sizes) ? 0 : sizes.diskSizes.get(1 as never);
   expect(size).toBeGreaterThan(0);
   expect(results[0]?.topics[1]?.partitions).toMatchObject([{ partitionSize: size }]);
   const some = await ask(DescribeLogDirs, { topics: [{ topic: "wages", partitions: [0, 7] }] });

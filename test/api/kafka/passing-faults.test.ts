@@ -48,7 +48,7 @@ function refuse(
   vi.spyOn(inFlight, "ask").mockImplementation((request, deadline, respond, count) => {
     if (!fails(request.kind, nth++)) return ask(request, deadline, respond, count);
     refused++;
-    respond({ kind: "fault", requestId: request.requestId, fault });
+    respond(fault);
   });
   return () => refused;
 }

@@ -91,6 +91,6 @@ test.each([
   rights.add(right);
   const change = { kind: "create", name, partitions: 1, settings: NEW_TOPIC_SETTINGS } as const;
   const result = await run(service.topics.change(new Caller("guest"), change));
-  expect(result).toMatchObject({ fault: { code: "permission-denied", action: "admin" } });
+  expect(result).toMatchObject({ code: "permission-denied", action: "admin" });
   expect(notices.map(({ what }) => what)).toEqual(logged);
 });

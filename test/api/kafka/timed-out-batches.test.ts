@@ -29,9 +29,7 @@ test("later batches time out too until the producer retries, and each then gets 
   };
   const append = service.node.append.bind(service.node);
   vi.spyOn(service.node, "append").mockImplementationOnce((caller, draft, conditions, respond) =>
-    append(caller, draft, conditions, ({ requestId }) =>
-      respond({ kind: "fault", requestId, fault: { code: "outcome-unknown" } }),
-    ),
+    append(caller, draft, conditions, () => respond({ code: "outcome-unknown" })),
   );
   expect([await send(0), await send(1), await send(2), await send(0, 1)]).toEqual([
     "timed out",
@@ -57,7 +55,7 @@ test("an unknown producer's sequence 0 does not overtake a refused batch from be
     return responses[0]?.partitionResponses[0]?.baseOffset;
   };
   vi.spyOn(service.node, "append").mockImplementationOnce((_caller, _draft, _conditions, respond) =>
-    respond({ kind: "fault", fault: { code: "not-leader", leader: null } } as never),
+    respond({ code: "not-leader", leader: null } as never),
   );
   const last = 2 ** 31 - 1;
   expect([await send(last), await send(0), await send(last), await send(0)]).toEqual([

@@ -17,7 +17,9 @@ async function start() {
   const { ask, run, service } = world;
   await ask(DeleteTopics, { topics: [{ name }] });
   const request = { name, partitions: 1, settings: { [RESTORE_MARK]: name } };
-  expect((await run(service.topics.create(new Caller("root"), request))).kind).toBe("done");
+  expect(await run(service.topics.create(new Caller("root"), request))).toMatchObject({
+    kind: "done",
+  });
   return world;
 }
 

@@ -4,7 +4,7 @@
 import * as fc from "fast-check";
 import type protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
-import { Malformed } from "../../../src/api/proto/fields.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { decodeBatch, encodeBatch } from "../../../src/core/entries/record-batch.ts";
 import { newRecords } from "./both-sides.ts";
@@ -16,7 +16,7 @@ const ROUNDS = 200;
 
 /** Comparable: byte arrays of any class as numbers, and without properties that are null. */
 function shown(value: unknown): unknown {
-  if (value instanceof Malformed) return "malformed";
+  if (isFault(value)) return "malformed";
   if (value instanceof Uint8Array) return Array.from(value);
   if (Array.isArray(value)) return value.map(shown);
   if (typeof value !== "object" || value === null) return value;
@@ -57,7 +57,7 @@ describe("a generated codec reads and writes a message as protobufjs does", () =
       const bytes = randomMessage(name, prng);
       const read = decode(bytes);
       if (JSON.stringify(theirs(bytes)).includes('"malformed"')) {
-        expect(read).toBeInstanceOf(Malformed);
+        expect(read).toMatchObject({ code: "malformed" });
         continue;
       }
       wellFormed++;

@@ -8,7 +8,7 @@ import {
   decodeAppendRequest,
   encodeAppendRequest,
 } from "../../../src/api/proto/cairn-append.ts";
-import { Malformed } from "../../../src/api/proto/fields.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
 import {
   encodeBatch,
@@ -46,11 +46,11 @@ function expectSameAsDecoded(request: Uint8Array, hasRoom: boolean): boolean {
   const expected = decodeAppendRequest(Uint8Array.from(request));
   const decoded = hasRoom ? decodeWithRoom(request).decoded : decodeAppendInPlace(given);
   expect(hex(given)).toBe(hex(request));
-  if (decoded instanceof Malformed || decoded.batch === undefined) {
+  if (isFault(decoded) || decoded.batch === undefined) {
     expect(textOf(decoded)).toBe(textOf(expected));
     return false;
   }
-  if (expected instanceof Malformed) throw new Error(`accepted: ${expected.what}`);
+  if (isFault(expected)) throw new Error(`accepted: ${expected.what}`);
   const { batch, ...rest } = decoded;
   const { records } = expected;
   expect(rest).toEqual({ ...expected, records: [] });
@@ -140,14 +140,14 @@ test("the limits of records and headers hold", () => {
   const value = new Uint8Array(0);
   const many = (length: number) => requestOf(Array.from({ length }, () => ({ value })));
   expect(expectSameAsDecoded(many(APPEND_RECORDS_MAX), true)).toBe(true);
-  expect(decodeAppendInPlace(many(APPEND_RECORDS_MAX + 1))).toBeInstanceOf(Malformed);
+  expect(decodeAppendInPlace(many(APPEND_RECORDS_MAX + 1))).toMatchObject({ code: "malformed" });
   const headers = Array.from({ length: APPEND_RECORDS_MAX + 1 }, () => ({ name: "", value }));
-  expect(decodeAppendInPlace(requestOf([{ value, headers }]))).toBeInstanceOf(Malformed);
+  expect(decodeAppendInPlace(requestOf([{ value, headers }]))).toMatchObject({ code: "malformed" });
 });
 
 function bodyOf(request: Uint8Array) {
   const { memory, decoded } = decodeWithRoom(request);
-  if (decoded instanceof Malformed || decoded.batch === undefined) throw new Error("no batch");
+  if (isFault(decoded) || decoded.batch === undefined) throw new Error("no batch");
   return { memory, body: decoded.batch.bytes };
 }
 

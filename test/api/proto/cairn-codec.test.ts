@@ -9,10 +9,10 @@ import {
   encodeReadResponse,
   recordsOfBatch,
 } from "../../../src/api/proto/cairn-read.ts";
-import { Malformed } from "../../../src/api/proto/fields.ts";
 import type { BackupResponse, QueryRequest } from "../../../src/api/proto/generated/messages.ts";
 import type { AdminChange, ReadRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { RPC } from "../../../src/api/proto/rpcs.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { encodeBatch } from "../../../src/core/entries/record-batch.ts";
 import {
   blobs,
@@ -101,7 +101,7 @@ describe("cairn.v1 reads in batches", () => {
           expect(plain(values ?? new Uint8Array(0))).toEqual(want);
         }
         const read = decodeReadResponse(bytes);
-        if (read instanceof Malformed) throw new Error(read.what);
+        if (isFault(read)) throw new Error(read.what);
         expect({ ...read, batches: read.batches.length }).toEqual({
           batches: batches.length,
           startOffset,
@@ -109,7 +109,7 @@ describe("cairn.v1 reads in batches", () => {
         });
         for (const [at, batch] of read.batches.entries()) {
           const records = recordsOfBatch(batch);
-          if (records instanceof Malformed) throw new Error(records.what);
+          if (isFault(records)) throw new Error(records.what);
           const want = (appended[at]?.records ?? []).map(plainRecord);
           expect(
             records.map(({ value, key, headers: all }) =>
@@ -126,7 +126,7 @@ describe("cairn.v1 reads in batches", () => {
     ["a place that says no to itself", [0x18, 0], "earliest"],
   ])("%s is refused", (_what, bytes, reason) => {
     const read = decodeReadRequest(Uint8Array.from(bytes));
-    if (!(read instanceof Malformed)) throw new Error("it was read");
+    if (!isFault(read)) throw new Error("it was read");
     expect(read.what).toContain(reason);
   });
 });
@@ -163,7 +163,7 @@ describe("cairn.v1 cursors", () => {
   test("a commit with both conditions is refused", () => {
     const both = { name: "c", expectedOffset: 5, expectNone: true };
     const read = RPC.CommitCursor.request.decode(theirBytes("cairn.v1.CommitCursorRequest", both));
-    expect(read).toBeInstanceOf(Malformed);
+    expect(read).toMatchObject({ code: "malformed" });
   });
 
   test("requests for cursors and fences read the same on both sides", async () => {
@@ -202,14 +202,14 @@ describe("cairn.v1.Admin", () => {
       expect(plain(RPC.GossipKeys.request.encode({ act, key: "k" }))).toEqual(plain(bytes));
     }
     const unknown = theirBytes("cairn.v1.GossipKeysRequest", { act: "sell" });
-    expect(RPC.GossipKeys.request.decode(unknown)).toBeInstanceOf(Malformed);
+    expect(RPC.GossipKeys.request.decode(unknown)).toMatchObject({ code: "malformed" });
   });
 
   test("a request for a round trip names its end", () => {
     const bytes = theirBytes("cairn.v1.RoundTripRequest", { from: "a", to: "b" });
     expect(RPC.RoundTrip.request.decode(bytes)).toEqual({ from: "a", to: "b" });
     expect(plain(RPC.RoundTrip.request.encode({ from: "a", to: "b" }))).toEqual(plain(bytes));
-    expect(RPC.RoundTrip.request.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
+    expect(RPC.RoundTrip.request.decode(new Uint8Array(0))).toMatchObject({ code: "malformed" });
   });
 
   test("a change of membership reads the same on both sides", async () => {
@@ -255,7 +255,9 @@ describe("cairn.v1.Admin", () => {
   });
 
   test("a request for no change at all is refused", () => {
-    expect(RPC.ChangeMembership.request.decode(new Uint8Array(0))).toBeInstanceOf(Malformed);
+    expect(RPC.ChangeMembership.request.decode(new Uint8Array(0))).toMatchObject({
+      code: "malformed",
+    });
   });
 });
 
@@ -290,7 +292,7 @@ test("a part of a backup reads the same on both sides", async () => {
       const theirs = theirReading("cairn.v1.BackupResponse", RPC.Backup.response.encode(message));
       expect(Object.keys(theirs)).toEqual([message.kind]);
       const read = RPC.Backup.response.decode(theirBytes("cairn.v1.BackupResponse", theirs));
-      if (read instanceof Malformed) throw new Error(read.what);
+      if (isFault(read)) throw new Error(read.what);
       if (message.kind === "bytes" && read.kind === "bytes") {
         expect(plain(read.bytes)).toEqual(plain(message.bytes));
       } else expect(read).toEqual(message);
@@ -302,9 +304,9 @@ test("a query with very many filters is malformed", () => {
   const many = (count: number) => Array.from({ length: count }, (_, at) => `n${at}`);
   const none = RPC.Query.request.decode(new Uint8Array(0)) as QueryRequest;
   const nodes = RPC.Query.request.encode({ ...none, nodes: many(257) });
-  expect(RPC.Query.request.decode(nodes)).toBeInstanceOf(Malformed);
+  expect(RPC.Query.request.decode(nodes)).toMatchObject({ code: "malformed" });
   const tags = Object.fromEntries(many(65).map((name) => [name, "x"]));
-  expect(RPC.Query.request.decode(RPC.Query.request.encode({ ...none, tags }))).toBeInstanceOf(
-    Malformed,
-  );
+  expect(RPC.Query.request.decode(RPC.Query.request.encode({ ...none, tags }))).toMatchObject({
+    code: "malformed",
+  });
 });

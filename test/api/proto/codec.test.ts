@@ -9,7 +9,6 @@ import {
   encodeAppendRequest,
   encodeAppendResponse,
 } from "../../../src/api/proto/cairn-append.ts";
-import { Malformed } from "../../../src/api/proto/fields.ts";
 import {
   decodeConsumeRequest,
   decodeProduceRequest,
@@ -18,6 +17,7 @@ import {
 } from "../../../src/api/proto/log-v1.ts";
 import type { AppendRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { rpcStatus, type StatusDetail } from "../../../src/api/proto/rpc-status.ts";
+import { isFault, malformed } from "../../../src/core/base/faults.ts";
 import { cases } from "../../effort.ts";
 import {
   appendRequests,
@@ -113,7 +113,7 @@ describe("cairn.v1", () => {
           ...(expectedEndOffset === null ? {} : { expectedEndOffset }),
         });
         const decoded = decodeAppendRequest(theirs);
-        if (decoded instanceof Malformed) throw new Error(decoded.what);
+        if (isFault(decoded)) throw new Error(decoded.what);
         expect(decoded.records.map(plainRecord)).toEqual(want);
         const numbers = (of: AppendRequest) => {
           return { ...of, records: [], gzip: of.gzip === null ? null : plain(of.gzip) };
@@ -157,7 +157,7 @@ describe("google.rpc.Status", () => {
         fc.array(details, { maxLength: 4 }),
         (code, message, list) => {
           const read = rpcStatus.decode(rpcStatus.encode({ code, message, details: list }));
-          if (read instanceof Malformed) throw new Error(read.what);
+          if (isFault(read)) throw new Error(read.what);
           expect(read.code).toBe(code);
           expect(read.message).toBe(message);
           expect(JSON.stringify(read.details)).toBe(JSON.stringify(list));
@@ -196,7 +196,7 @@ describe("malformed bytes", () => {
     const whole = theirBytes("log.v1.ProduceRequest", { record: { value: new Uint8Array(10) } });
     const cut = decodeProduceRequest(whole.subarray(0, 8));
     expect(cut).toEqual(
-      new Malformed("ProduceRequest field 1, byte 2: the field is longer than the message"),
+      malformed("ProduceRequest field 1, byte 2: the field is longer than the message"),
     );
   });
 
@@ -210,14 +210,14 @@ describe("malformed bytes", () => {
     ["an unknown field that is cut off", [0x7a, 0x05, 0x00], "cut off"],
   ])("%s is refused with a reason", (_what, bytes, reason) => {
     const read = decodeConsumeRequest(Uint8Array.from(bytes));
-    if (!(read instanceof Malformed)) throw new Error("it was read");
+    if (!isFault(read)) throw new Error("it was read");
     expect(read.what).toContain(reason);
     expect(read.what).toContain("ConsumeRequest");
   });
 
   test("a produce request without a record is refused", () => {
     const read = decodeProduceRequest(new Uint8Array(0));
-    expect(read).toEqual(new Malformed("ProduceRequest, byte 0: field 1, the record, is missing"));
+    expect(read).toEqual(malformed("ProduceRequest, byte 0: field 1, the record, is missing"));
   });
 
   test("an append beyond the bound of records or headers is refused", () => {
@@ -234,7 +234,7 @@ describe("malformed bytes", () => {
     };
     const reasonFor = (bytes: Uint8Array) => {
       const read = decodeAppendRequest(bytes);
-      return read instanceof Malformed ? read.what : null;
+      return isFault(read) ? read.what : null;
     };
     expect(reasonFor(records(65_536))).toBeNull();
     expect(reasonFor(records(65_537))).toMatch(/^AppendRequest .*more than 65536 records$/);
@@ -247,7 +247,7 @@ describe("malformed bytes", () => {
   test("a header name that is not UTF-8 is refused", () => {
     const bytes = Uint8Array.from([0x0a, 5, 0x1a, 3, 0x0a, 1, 0xff]);
     const read = decodeAppendRequest(bytes);
-    if (!(read instanceof Malformed)) throw new Error("it was read");
+    if (!isFault(read)) throw new Error("it was read");
     expect(read.what).toMatch(/Header.* 1\b.* 7\b.*UTF-8/);
   });
 });
@@ -257,7 +257,7 @@ test("a ProduceRequest is read the same with and without an unknown field at its
   const body = fc.array(byte, { maxLength: 6 });
   const read = (bytes: number[]) => {
     const value = decodeProduceRequest(Uint8Array.from(bytes));
-    return value instanceof Malformed ? "malformed" : [...value];
+    return isFault(value) ? "malformed" : [...value];
   };
   await fc.assert(
     fc.property(body, (record) => {

@@ -7,7 +7,7 @@ import type { ReadRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService } from "../../../src/api/service/log-service.ts";
 import type { Batches, BatchSink } from "../../../src/api/service/reads/batch-reads.ts";
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../../src/core/base/ids.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { decodeBatch } from "../../../src/core/entries/record-batch.ts";
@@ -64,8 +64,8 @@ function request(rest: Partial<ReadRequest> = {}): ReadRequest {
 }
 
 /** Each batch as its first offset and its values. */
-function shown(answer: Batches | { kind: "fault"; fault: Fault }): unknown {
-  if (answer.kind === "fault") return answer.fault;
+function shown(answer: Batches | Fault): unknown {
+  if (isFault(answer)) return answer;
   return answer.batches.map(({ offset, body }) =>
     [offset, ...(decodeBatch(body) ?? []).map(({ value }) => new TextDecoder().decode(value))].join(
       " ",

@@ -8,8 +8,8 @@ import { connect as connectTls } from "node:tls";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
 import { PortMux } from "../../../src/adapters/sockets/port-mux.ts";
-import { Malformed } from "../../../src/api/proto/fields.ts";
 import { rpcStatus } from "../../../src/api/proto/rpc-status.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { methodTypes } from "../proto/reference-proto.ts";
 import { TestServer, type TestServerOptions } from "./grpc-harness.ts";
@@ -206,7 +206,7 @@ describe("overload", () => {
     expect(error.code).toBe(8);
     const [bytes] = error.metadata.get("grpc-status-details-bin");
     const status = rpcStatus.decode(bytes as Buffer);
-    if (status instanceof Malformed) throw new Error(status.what);
+    if (isFault(status)) throw new Error(status.what);
     expect(status.details).toContainEqual({ kind: "retry-info", retryDelayMs: 50 });
     expect(status.details).toContainEqual(
       expect.objectContaining({ kind: "error-info", reason: "OVERLOADED" }),

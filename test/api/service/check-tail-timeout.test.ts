@@ -40,7 +40,7 @@ test.each([
   pass(within - 1);
   expect(service.inFlight).toBe(1);
   pass(within);
-  expect(await answer).toMatchObject({ kind: "fault", fault: { code: "deadline-exceeded" } });
+  expect(await answer).toMatchObject({ code: "deadline-exceeded" });
 });
 
 test("a change of the members or of the leader may take an hour", async () => {
@@ -48,5 +48,5 @@ test("a change of the members or of the leader may take an hour", async () => {
   pass(millis(3_599_000));
   expect(service.inFlight).toBe(1);
   pass(millis(3_600_000));
-  expect(await answer).toMatchObject({ kind: "fault" });
+  expect(await answer).toMatchObject({ code: expect.any(String) });
 });

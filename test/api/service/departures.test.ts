@@ -7,7 +7,7 @@ import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService } from "../../../src/api/service/log-service.ts";
 import { AdminRequests } from "../../../src/api/service/requests/admin.ts";
 import type { Fault } from "../../../src/core/base/faults.ts";
-import type { Instant, RequestId, WallMs } from "../../../src/core/base/ids.ts";
+import type { Instant, WallMs } from "../../../src/core/base/ids.ts";
 import { naming } from "../../naming.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
@@ -22,12 +22,11 @@ function operators(): AdminRequests {
   const telemetry = { notice: () => undefined };
   const ports = { authorizer, clock, packing: REAL_PACKING, telemetry };
   const node = new MemoryNode(new MemoryCluster(), "n1", new LogService(SERVICE_OPTIONS, ports));
-  const refused = { kind: "fault", requestId: 0 as RequestId, fault: cancelled } as const;
   const requests = {
     limits: () => [],
     status: () => node.status(),
-    ask: () => Promise.resolve(refused),
-    change: () => Promise.resolve(refused),
+    ask: () => Promise.resolve(cancelled),
+    change: () => Promise.resolve(cancelled),
   };
   const refusal = ({ subject }: Caller) => (subject === "root" ? null : denied);
   return new AdminRequests(requests, { refusal, decide: () => "denied" }, "mmap");
@@ -60,7 +59,7 @@ function withGossip(admin: AdminRequests): string[] {
 }
 
 const root = () => new Caller("root");
-const refused = (what: string) => ({ kind: "fault", fault: { code: "change-refused", what } });
+const refused = (what: string) => ({ code: "change-refused", what });
 
 test("an operator makes the asked member leave, and marks a failed one as left", async () => {
   const admin = operators();
@@ -78,7 +77,7 @@ test("a refused departure has a reason", async () => {
   const unknown = await admin.forceLeave(root(), "n3", false);
   expect(unknown).toEqual(refused("there is no member with this name"));
   const denied = await admin.leave(new Caller("nobody"), "n1");
-  expect(denied).toMatchObject({ fault: { code: "permission-denied" } });
+  expect(denied).toMatchObject({ code: "permission-denied" });
   expect(departed).toEqual([]);
 });
 
@@ -90,7 +89,7 @@ test("an operator lists and changes the gossip keys, and a refusal has a reason"
   const kept = refused("this is the primary key: make another key the primary one first");
   expect(await admin.keys(root(), "remove", "k")).toEqual(kept);
   const denied = await admin.keys(new Caller("nobody"), "list", "");
-  expect(denied).toMatchObject({ fault: { code: "permission-denied" } });
+  expect(denied).toMatchObject({ code: "permission-denied" });
   expect(asked).toEqual(["install k"]);
 });
 
@@ -106,5 +105,5 @@ test("a client that may describe the cluster gets a round trip, or why it is unk
   const stranger = refused(naming("n9"));
   expect(await admin.roundTrip(root(), "n3", "n9")).toEqual(stranger);
   const denied = await admin.roundTrip(new Caller("nobody"), "", "n3");
-  expect(denied).toMatchObject({ fault: { code: "permission-denied" } });
+  expect(denied).toMatchObject({ code: "permission-denied" });
 });

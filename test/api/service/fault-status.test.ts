@@ -3,10 +3,9 @@
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, test } from "vitest";
 import { grpcStatusOf, statusForClient } from "../../../src/adapters/grpc/grpc-status.ts";
-import { Malformed } from "../../../src/api/proto/fields.ts";
 import { type RpcStatus, rpcStatus } from "../../../src/api/proto/rpc-status.ts";
 import { reasonOf, statusOf } from "../../../src/api/service/fault-status.ts";
-import type { Fault, FaultCode } from "../../../src/core/base/faults.ts";
+import { type Fault, type FaultCode, isFault } from "../../../src/core/base/faults.ts";
 import type { NodeId, Offset, PartitionId } from "../../../src/core/base/ids.ts";
 
 const end = 9 as Offset;
@@ -81,7 +80,7 @@ const faults: { readonly [Code in FaultCode]: Extract<Fault, { code: Code }> } =
 function detailsOf(fault: Fault, { metadata } = grpcStatusOf(fault)): RpcStatus {
   const [bytes] = metadata.get("grpc-status-details-bin");
   const status = rpcStatus.decode(bytes as Buffer);
-  if (status instanceof Malformed) throw new Error(status.what);
+  if (isFault(status)) throw new Error(status.what);
   return status;
 }
 

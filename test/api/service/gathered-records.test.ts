@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService, type LogServiceOptions } from "../../../src/api/service/log-service.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../../src/core/base/ids.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
@@ -32,7 +33,7 @@ function start(options: Partial<LogServiceOptions> = {}) {
   /** Resolves with the offset, or with the code of the fault. */
   const produce = async (text: string, caller = new Caller("root")) => {
     const answer = await service.produce(caller, Buffer.from(text));
-    return answer.kind === "fault" ? answer.fault.code : answer.offset;
+    return isFault(answer) ? answer.code : answer.offset;
   };
   const counts = () => cluster.entries.map(({ count }) => count);
   return { service, cluster, node, produce, counts, turn: () => due?.() };

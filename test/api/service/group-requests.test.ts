@@ -5,13 +5,14 @@ import type { TopicPartition } from "../../../src/api/proto/generated/messages.t
 import { Caller } from "../../../src/api/service/caller.ts";
 import type { Membership } from "../../../src/api/service/requests/groups.ts";
 import { connect } from "../../../src/client/client.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import { startCluster } from "../../../src/testing/test-cluster.ts";
 import { loneService } from "./lone-service.ts";
 
 const [root, clerk] = [new Caller("root"), new Caller("clerk")];
 const ME = { group: "g", member: "m", instance: "" };
 const byId = (id: number) => ({ id, topic: "", partition: 0 });
-const refusal = (code: string) => ({ kind: "fault", fault: { code } });
+const refusal = (code: string) => ({ code });
 
 /** "open" has the partitions 1 and 2, "wages" 3 and 4. */
 async function start() {
@@ -89,9 +90,7 @@ test("a long list comes in pages", async () => {
   for (const name of "abcdefghijkl") await commit(root, places, 0, name);
   const page = async (from: string | null) => {
     const answer = await list(root, from);
-    return answer.kind === "fault"
-      ? []
-      : [answer.groups.map(({ name }) => name).join(""), answer.next];
+    return isFault(answer) ? [] : [answer.groups.map(({ name }) => name).join(""), answer.next];
   };
   const [first, next = ""] = await page("");
   expect([first, await page(next), await page(null)]).toEqual([
@@ -111,7 +110,7 @@ test("a page ends within a large group, if the client allows that and may see th
   await commit(root, [byId(1)]);
   const page = async (...words: Parameters<typeof list>) => {
     const answer = await list(...words);
-    if (answer.kind === "fault") return expect.unreachable(answer.fault.code);
+    if (isFault(answer)) return expect.unreachable(answer.code);
     const groups = answer.groups.map(
       ({ name, offsets }) => `${name} ${offsets[0]?.id}+${offsets.length}`,
     );

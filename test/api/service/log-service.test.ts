@@ -9,7 +9,7 @@ import { ProduceStream } from "../../../src/api/service/appends/produce-stream.t
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService, type LogServiceOptions } from "../../../src/api/service/log-service.ts";
 import type { ConsumedRecord } from "../../../src/api/service/reads/records.ts";
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type { Instant, Micros, NodeId, Offset, WallMs } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { bodyOf } from "../../../src/core/entries/entry.ts";
@@ -72,14 +72,14 @@ const batch = (texts: string[], rest: Partial<AppendRequest> = {}): AppendReques
   expectedEndOffset: null,
   ...rest,
 });
-const faultOf = (answer: { kind: string; fault?: Fault }): Fault | null => answer.fault ?? null;
+const faultIn = (answer: object) => (isFault(answer) ? (answer as Fault) : null);
 
 describe("root", () => {
   test("reads one record out of the middle of a batch", async () => {
     await desk.service.append(root(), batch(["a", "b", "c"]));
     await desk.service.append(root(), batch(["d", "e"]));
     const read = await desk.service.consume(root(), 4);
-    if (read.kind === "fault") throw new Error(read.fault.code);
+    if (isFault(read)) throw new Error(read.code);
     expect([read.record.offset, text(read.record.value)]).toEqual([4, "e"]);
   });
 
@@ -104,7 +104,7 @@ describe("root", () => {
     expect(Buffer.from(entry === undefined ? [] : bodyOf(entry))).toEqual(gzip);
     for (const [offset, value] of texts.entries()) {
       const read = await desk.service.consume(root(), offset);
-      if (read.kind === "fault") throw new Error(read.fault.code);
+      if (isFault(read)) throw new Error(read.code);
       expect(text(read.record.value)).toBe(value);
     }
   });
@@ -120,12 +120,12 @@ describe("root", () => {
     ["a small stream that unpacks to more than a batch", gzipSync(Buffer.alloc(9e6)), "malformed"],
     ["a record above the limit inside", packed([zeros(2_000_000)]), "record-too-large"],
   ])("is refused %s", async (_what, gzip, code) => {
-    const fault = faultOf(await desk.service.append(root(), batch([], { gzip })));
+    const fault = faultIn(await desk.service.append(root(), batch([], { gzip })));
     expect([fault?.code, appends()]).toEqual([code, []]);
   });
 
   test("is refused a batch that is both plain and compressed", async () => {
-    const fault = faultOf(
+    const fault = faultIn(
       await desk.service.append(root(), batch(["a"], { gzip: packed([zeros(1)]) })),
     );
     expect(fault?.code).toBe("malformed");
@@ -135,7 +135,7 @@ describe("root", () => {
     const right = await desk.service.append(root(), batch(["a"], { expectedEndOffset: 0 }));
     const wrong = await desk.service.append(root(), batch(["b"], { expectedEndOffset: 0 }));
     expect(right).toMatchObject({ offset: 0 });
-    expect(faultOf(wrong)).toEqual({ code: "end-offset-mismatch", expected: 0, endOffset: 1 });
+    expect(faultIn(wrong)).toEqual({ code: "end-offset-mismatch", expected: 0, endOffset: 1 });
   });
 
   test("gets the end of the log and the servers", async () => {
@@ -189,13 +189,13 @@ describe("root", () => {
       { code: "malformed", what: naming(5000000, 4194304) },
     ],
   ])("is refused %s before the node gets it", async (_what, request, fault) => {
-    expect(faultOf(await desk.service.append(root(), request))).toEqual(fault);
+    expect(faultIn(await desk.service.append(root(), request))).toEqual(fault);
     expect(appends()).toEqual([]);
   });
 
   test("is refused a single record above the limit before the node gets it", async () => {
     const answer = await desk.service.produce(root(), new Uint8Array(1_048_577));
-    expect(faultOf(answer)?.code).toBe("record-too-large");
+    expect(faultIn(answer)?.code).toBe("record-too-large");
     expect(appends()).toEqual([]);
   });
 });
@@ -212,35 +212,35 @@ describe("a client without the right", () => {
     const { service } = desk;
     const sink = { write: () => null };
     const produced = { produced: () => true, resume: () => {}, ended: () => {} };
-    expect(faultOf(await service.produce(nobody(), bytes("x")))).toEqual(denied("produce"));
-    expect(faultOf(await service.append(nobody(), batch(["x"])))).toEqual(denied("produce"));
-    expect(faultOf(await service.consume(nobody(), 0))).toEqual(denied("consume"));
+    expect(faultIn(await service.produce(nobody(), bytes("x")))).toEqual(denied("produce"));
+    expect(faultIn(await service.append(nobody(), batch(["x"])))).toEqual(denied("produce"));
+    expect(faultIn(await service.consume(nobody(), 0))).toEqual(denied("consume"));
     expect(await service.consumeStream(nobody(), 0, sink)).toEqual(denied("consume"));
     expect(service.produceStream(nobody(), produced)).toEqual(denied("produce"));
-    expect(faultOf(await service.checkTail(nobody()))).toEqual(denied("describe"));
-    expect(faultOf(service.getServers(nobody()))).toEqual(denied("describe"));
+    expect(faultIn(await service.checkTail(nobody()))).toEqual(denied("describe"));
+    expect(faultIn(service.getServers(nobody()))).toEqual(denied("describe"));
     expect(desk.node.offered).toEqual([]);
   });
 
   test("is denied before the request is looked at", async () => {
     const answer = await desk.service.append(nobody(), batch([]));
-    expect(faultOf(answer)).toEqual(denied("produce"));
+    expect(faultIn(answer)).toEqual(denied("produce"));
   });
 
   test("may find the servers when it may describe, produce or consume", () => {
     for (const subject of ["root", "reader", "watcher"]) {
-      expect(desk.service.getServers(new Caller(subject)).kind).toBe("servers");
+      expect(desk.service.getServers(new Caller(subject))).toMatchObject({ kind: "servers" });
     }
   });
 
   test("may not append when it may only describe", async () => {
     const answer = await desk.service.append(new Caller("watcher"), batch(["x"]));
-    expect(faultOf(answer)?.code).toBe("permission-denied");
+    expect(faultIn(answer)?.code).toBe("permission-denied");
   });
 
   test("is unauthenticated without a verified certificate", async () => {
     const answer = await desk.service.produce(new Caller(null), bytes("x"));
-    expect(faultOf(answer)).toEqual({
+    expect(faultIn(answer)).toEqual({
       code: "unauthenticated",
       what: "no transport security being used",
     });
@@ -374,7 +374,7 @@ describe("a consumer of the stream", () => {
     desk.service.close();
     expect(await ended).toEqual({ code: "not-serving", state: "stopping" });
     const late = await desk.service.produce(root(), bytes("late"));
-    expect(faultOf(late)).toEqual({ code: "not-serving", state: "stopping" });
+    expect(faultIn(late)).toEqual({ code: "not-serving", state: "stopping" });
   });
 });
 
@@ -467,8 +467,8 @@ describe("a request in flight", () => {
     expect(desk.service.inFlight).toBe(2);
     desk.now = 10_000_000 as Instant;
     desk.service.expire();
-    expect(faultOf(await append)).toEqual({ code: "outcome-unknown" });
-    expect(faultOf(await check)).toEqual({ code: "deadline-exceeded" });
+    expect(faultIn(await append)).toEqual({ code: "outcome-unknown" });
+    expect(faultIn(await check)).toEqual({ code: "deadline-exceeded" });
   });
 
   test("is cancelled in the node when its client goes away", async () => {
@@ -477,7 +477,7 @@ describe("a request in flight", () => {
     const check = desk.service.checkTail(caller);
     await settle();
     caller.leave();
-    expect(faultOf(await check)).toEqual({ code: "cancelled" });
+    expect(faultIn(await check)).toEqual({ code: "cancelled" });
     expect(desk.node.offered.at(-1)).toMatchObject({ kind: "cancel" });
   });
 
@@ -504,7 +504,7 @@ describe("a request in flight", () => {
     await settle();
     caller.leave();
     const next = await desk.service.checkTail(root());
-    expect(faultOf(next)?.code).toBe("overloaded");
+    expect(faultIn(next)?.code).toBe("overloaded");
   });
 
   test("that waits for records has a limit of its own, and keeps no append out", async () => {
@@ -513,7 +513,7 @@ describe("a request in flight", () => {
     await settle();
     const refused = await desk.service.consumeStream(root(), 0, { write: () => null });
     expect(refused).toEqual({ code: "overloaded", what: "waiting reads", retryAfterMs: 50 });
-    expect((await desk.service.produce(root(), bytes("x"))).kind).toBe("appended");
+    expect(await desk.service.produce(root(), bytes("x"))).toMatchObject({ kind: "appended" });
     desk.service.close();
     await Promise.all(waiting);
   });
@@ -522,7 +522,7 @@ describe("a request in flight", () => {
     desk = new Desk({ appendBytesMax: 1000 });
     const first = desk.service.produce(root(), new Uint8Array(2000));
     const second = desk.service.produce(root(), new Uint8Array(10));
-    expect(faultOf(await second)?.code).toBe("overloaded");
+    expect(faultIn(await second)?.code).toBe("overloaded");
     expect(await first).toMatchObject({ offset: 0 });
     expect(await desk.service.produce(root(), new Uint8Array(10))).toMatchObject({ offset: 1 });
   });
@@ -547,7 +547,7 @@ describe("a request in flight", () => {
     const all = [600, 600].map((size) => desk.service.produce(root(), new Uint8Array(size)));
     desk.now = (desk.now + SERVICE_OPTIONS.requestTimeout) as Instant;
     desk.service.expire();
-    const codes = (await Promise.all(all)).map((answer) => faultOf(answer)?.code);
+    const codes = (await Promise.all(all)).map((answer) => faultIn(answer)?.code);
     expect(codes).toEqual(["outcome-unknown", "overloaded"]);
     expect(desk.node.offered.map(({ kind }) => kind)).toEqual(["append", "cancel"]);
   });
@@ -555,7 +555,7 @@ describe("a request in flight", () => {
   test("is refused when the node's mailbox is full", async () => {
     desk.node.hasRoom = false;
     const refused = await desk.service.produce(root(), bytes("x"));
-    expect(faultOf(refused)).toMatchObject({ code: "overloaded", what: "the node's mailbox" });
+    expect(faultIn(refused)).toMatchObject({ code: "overloaded", what: "the node's mailbox" });
     expect(desk.service.inFlight).toBe(0);
   });
 
@@ -570,6 +570,6 @@ describe("a request in flight", () => {
       telemetry: desk.telemetry,
     });
     const refused = await early.produce(root(), bytes("x"));
-    expect(faultOf(refused)).toEqual({ code: "not-serving", state: "opening" });
+    expect(faultIn(refused)).toEqual({ code: "not-serving", state: "opening" });
   });
 });

@@ -3,7 +3,7 @@
 // leader.
 
 import { CATCH_UP } from "../../../src/api/service/readiness.ts";
-import type { Fault } from "../../../src/core/base/faults.ts";
+import { type Fault, isFault } from "../../../src/core/base/faults.ts";
 import type {
   Instant,
   LogIndex,
@@ -80,8 +80,7 @@ export class MemoryCluster {
   }
 
   partition(topic: TopicPlace, records: RecordFacts = {}): FoundPartition | Fault {
-    const found = this.#state.topics.lastPartition(topic, records);
-    return "fault" in found ? found.fault : found;
+    return this.#state.topics.lastPartition(topic, records);
   }
 
   cursors(names: readonly string[] | null): readonly CursorInfo[] {
@@ -133,7 +132,7 @@ export class MemoryCluster {
     }
     if (topic !== undefined) {
       const found = this.partition(topic, request);
-      if ("code" in found) return { kind: "fault", requestId, fault: found };
+      if (isFault(found)) return { kind: "fault", requestId, fault: found };
       draft = draftIn(draft, found.id, found.endOffset, found.keptFrom);
     }
     const admission = this.#state.admit(draft, request);
@@ -381,7 +380,7 @@ export class MemoryNode implements NodeHost {
       case "check-tail": {
         const { requestId } = request;
         const place = request.topic === undefined ? null : this.#cluster.partition(request.topic);
-        if (place !== null && "code" in place) {
+        if (place !== null && isFault(place)) {
           this.#refuse(requestId, place);
           return;
         }

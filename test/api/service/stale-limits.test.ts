@@ -18,8 +18,8 @@ test("a deposed leader refuses no record for its size", async () => {
         fencingToken: null,
       }),
     );
-  expect(await append()).toMatchObject({ fault: { code: "record-too-large" } });
+  expect(await append()).toMatchObject({ code: "record-too-large" });
   const deposed = { ...host.status(), role: "follower" } as const;
   vi.spyOn(host, "status").mockReturnValue(deposed);
-  expect(await append()).toMatchObject({ fault: { code: "not-leader" } });
+  expect(await append()).toMatchObject({ code: "not-leader" });
 });

@@ -11,6 +11,7 @@ import type {
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService } from "../../../src/api/service/log-service.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { Instant, NodeId, WallMs } from "../../../src/core/base/ids.ts";
 import { partitionOfKey } from "../../../src/core/base/partitioner.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
@@ -94,7 +95,7 @@ test("records without keys go to the partitions in turn", async () => {
 
 test("records with different keys need a partition", async () => {
   const mixed = await append({ name: "orders", partition: null }, ["a", "b"]);
-  expect(mixed).toMatchObject({ fault: { code: "malformed" } });
+  expect(mixed).toMatchObject({ code: "malformed" });
   const placed = await append({ name: "orders", partition: 1 }, ["a", "b"]);
   expect(placed).toMatchObject({ kind: "appended", offset: 0 });
 });
@@ -112,7 +113,7 @@ test("every mistake has a code of its own", async () => {
     await read({ name: "nothing", partition: null }),
     await service.topics.configure(root, { name: "orders", partitions: 2, settings: {} }),
     await service.topics.delete(root, "default"),
-  ].map((answer) => (answer.kind === "fault" ? answer.fault.code : answer.kind));
+  ].map((answer) => (isFault(answer) ? answer.code : answer.kind));
   expect(codes).toEqual([
     "topic-exists",
     "topic-exists",
@@ -133,7 +134,8 @@ test("a topic's own limit counts for its records", async () => {
   const key = "a long key";
   expect(await append({ name: "small", partition: 0 }, [null])).toMatchObject({ offset: 0 });
   expect(await append({ name: "small", partition: 0 }, [key])).toMatchObject({
-    fault: { code: "record-too-large", bytesMax: 2 },
+    code: "record-too-large",
+    bytesMax: 2,
   });
 });
 
@@ -141,7 +143,7 @@ test("a client sees and uses only the topics that it has a right for", async () 
   const all = await service.topics.list(root, { name: "", consistency: "local" });
   const some = await service.topics.list(billing, { name: "", consistency: "local" });
   const names = (answer: typeof all) =>
-    answer.kind === "topics" ? answer.topics.map(({ name }) => name) : answer.fault.code;
+    !isFault(answer) ? answer.topics.map(({ name }) => name) : answer.code;
   expect([names(all), names(some)]).toEqual([
     ["default", "orders", "users"],
     ["default", "orders"],
@@ -153,6 +155,6 @@ test("a client sees and uses only the topics that it has a right for", async () 
     await append({ name: "orders", partition: 0 }, [null], billing),
     await service.topics.delete(billing, "orders"),
   ]) {
-    expect(answer).toMatchObject({ fault: { code: "permission-denied" } });
+    expect(answer).toMatchObject({ code: "permission-denied" });
   }
 });

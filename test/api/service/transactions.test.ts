@@ -15,7 +15,7 @@ const BATCH = {
   expectedEndOffset: null,
   fencingToken: null,
 };
-const DENIED = { fault: { code: "permission-denied" } };
+const DENIED = { code: "permission-denied" };
 
 async function start() {
   const { service, run } = loneService([], ["topic/t", "transaction/own"]);
@@ -42,7 +42,7 @@ test("single records, REST's pages, Read and ReadStream pass over what is hidden
     if (isOpen) await begin("open");
     expect(await run(service.consume(root, 0, topic))).toMatchObject({ record: { offset: 2 } });
     expect(await run(service.consume(root, 3, topic))).toMatchObject({
-      fault: { code: "offset-out-of-range" },
+      code: "offset-out-of-range",
     });
     const offsets: number[] = [];
     const write = (items: readonly { offset: number }[]) => {
@@ -95,7 +95,7 @@ test("a client needs the right to a transaction, and gains no other by it", asyn
       producerId,
       sequence: Math.sign(producerId),
     });
-    expect(await run(misnamed)).toMatchObject({ kind: "fault" });
+    expect(await run(misnamed)).toMatchObject({ code: expect.any(String) });
   }
   expect(await run(transactions.list(clerk))).toMatchObject({ transactions: [{ id: "own" }] });
 });

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { REAL_PACKING as gzip } from "../../../src/adapters/packing.ts";
 import { batchesOf } from "../../../src/api/service/reads/records.ts";
 import { concat } from "../../../src/core/base/encoding/bytes.ts";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../../src/core/base/ids.ts";
 import { withoutPauses } from "../../../src/core/base/steps.ts";
 import { draftIn } from "../../../src/core/entries/control.ts";
@@ -77,7 +78,7 @@ function stored(draft: Draft): Entry {
 /** Null if the batch is refused. */
 function produced(body: Uint8Array, bytesMax = BYTES_MAX): Entry | null {
   const checked = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), gzip, bytesMax);
-  return "refusal" in checked ? null : stored(kafkaDraft(checked, NOW));
+  return isFault(checked) ? null : stored(kafkaDraft(checked, NOW));
 }
 
 function bodyFor(records: readonly KafkaRecord[], isPacked: boolean): Uint8Array {
@@ -280,10 +281,10 @@ test("a gzip batch beyond the limit is too large without being decompressed, and
   const check = (bytes: Uint8Array, packing: typeof gzip) =>
     checkKafkaBatch(concat([kafkaPrefix(bytes, 0, 0), bytes]), packing, BYTES_MAX);
   expect(check(body, { ...gzip, unpack: expect.unreachable as never })).toMatchObject({
-    refusal: "too-large",
+    code: "too-large",
   });
   expect(check(body.subarray(0, KAFKA_HEAD_BYTES + 20), gzip)).toMatchObject({
-    refusal: "invalid",
+    code: "invalid",
   });
 });
 
@@ -312,7 +313,7 @@ test("a long zstd batch may decompress up to the limit, whatever its own size", 
     }
     const body = concat(parts);
     const checked = checkKafkaBatch(concat([kafkaPrefix(body, 0, 0), body]), gzip, 100 * MIB);
-    return "refusal" in checked ? checked.refusal : null;
+    return isFault(checked) ? checked.code : null;
   };
   expect([refusalOf(99 * MIB, 7 * MIB), refusalOf(100 * MIB, 7 * MIB)]).toEqual([
     null,

@@ -1,6 +1,7 @@
 // What readers of offloaded records download: with more partitions than the cache holds, and around bad objects.
 
 import { expect, test } from "vitest";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { LogSizes } from "../../../src/core/base/log-sizes.ts";
 import { onlyEntries } from "../../../src/core/entries/joining/joined-batch.ts";
 import type { StoreResult } from "../../../src/core/ports/object-store.ts";
@@ -35,7 +36,7 @@ function replay(cluster: Cluster, shares: number[][], end: number, isKept = true
       const parts = [...reader.parts];
       for (const { nth, result } of answer.parts) {
         const part = parts[nth];
-        if ("code" in result || part === undefined) expect.fail(JSON.stringify(result));
+        if (isFault(result) || part === undefined) expect.fail(JSON.stringify(result));
         for (const { frame } of onlyEntries(result.entries)) delivered += frame.length;
         parts[nth] = { ...part, from: part.from + result.entries.length };
       }

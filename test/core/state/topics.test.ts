@@ -3,6 +3,7 @@
 
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { isFault } from "../../../src/core/base/faults.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import { type Control, type Draft, headOf } from "../../../src/core/entries/entry.ts";
@@ -28,7 +29,7 @@ const create = (state: State, name: string, partitions = 1) =>
 
 function records(state: State, name: string, partition: number, more: Partial<Draft> = {}): Draft {
   const found = state.topics.lastPartition({ name, partition });
-  if ("fault" in found) throw new Error(found.fault.code);
+  if (isFault(found)) throw new Error(found.code);
   const { count = 1, ...rest } = more;
   const span = { id: found.id, offset: found.endOffset, count };
   const draft = control({ kind: "fence", token: "" });
@@ -63,7 +64,7 @@ describe("a topic", () => {
     create(state, "orders", 2);
     propose(state, records(state, "orders", 0));
     const found = state.topics.lastPartition({ name: "orders", partition: 0 });
-    if ("fault" in found) throw new Error("the partition exists");
+    if (isFault(found)) throw new Error("the partition exists");
     propose(state, control({ kind: "fence", token: "a", partition: found.id }));
     const draft = records(state, "orders", 0);
     const fenced = state.admit(draft, { ...ANYWHERE, fencingToken: "b" });
@@ -147,13 +148,13 @@ function apply(state: State, [act, which, count]: [number, number, number]): voi
   const name = `t${which % 3}`;
   const place = { name, partition: which % 2 };
   const found = state.topics.lastPartition(place);
-  const exists = !("fault" in found) || found.fault.code === "unknown-partition";
+  const exists = !isFault(found) || found.code === "unknown-partition";
   if (act === 0 && !exists) create(state, name, 1 + (which % 2));
   else if (act === 1 && exists) change(state, { kind: "delete", name });
   else if (act === 2 && exists) {
     const settings = { retentionMs: count + 1 };
     change(state, { kind: "configure", name, partitions: 2, settings });
-  } else if ("fault" in found) propose(state, { ...control({ kind: "fence", token: "" }) });
+  } else if (isFault(found)) propose(state, { ...control({ kind: "fence", token: "" }) });
   else if (act === 3) {
     const partition = { id: found.id, keptFrom: found.keptFrom };
     propose(state, control({ kind: "trim", startOffset: found.startOffset, partition }));
@@ -189,8 +190,7 @@ test("a client that knows a topic's id reaches the topic until it is deleted, an
         }
         const restored = State.restore(10, state.committed, state.encodeCommitted()) as State;
         for (const [id, { name, partition }] of known) {
-          const expected =
-            idOf(state, name) === id ? { id: partition } : { fault: { code: "topic-deleted" } };
+          const expected = idOf(state, name) === id ? { id: partition } : { code: "topic-deleted" };
           const place = { name, partition: 0, id };
           expect(state.topics.lastPartition(place)).toMatchObject(expected);
           expect(restored.topics.committedPartition(place)).toMatchObject(expected);

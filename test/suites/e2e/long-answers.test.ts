@@ -130,9 +130,7 @@ test.each([
 ] as const)(
   "the doctor says that it could not examine the groups after %j",
   async (fault, output, text) => {
-    const list = vi
-      .spyOn(GroupRequests.prototype, "list")
-      .mockResolvedValue({ kind: "fault", fault });
+    const list = vi.spyOn(GroupRequests.prototype, "list").mockResolvedValue(fault);
     onTestFinished(() => list.mockRestore());
     const ended = await cairn(["doctor", "--addr", cluster.addresses.join(), "--plaintext"]);
     expect(ended[output]).toContain(text);

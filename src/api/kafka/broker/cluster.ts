@@ -4,6 +4,7 @@
 import { splitHostPort } from "../../../core/base/address.ts";
 import { crc32c } from "../../../core/base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../../core/base/encoding/utf8.ts";
+import { isFault } from "../../../core/base/faults.ts";
 import { type Micros, millis } from "../../../core/base/ids.ts";
 import { type Founding, inheritedDigits } from "../../../core/entries/founding.ts";
 import { isUnfinished, type TopicInfo } from "../../../core/entries/topics.ts";
@@ -67,7 +68,7 @@ export async function currentCluster({
   ) {
     const answer = await service.node.ask(caller, { kind: "check-tail", within }, within);
     const status = service.status();
-    if (answer.kind !== "fault" && status !== null) return clusterOf(status, listener);
+    if (!isFault(answer) && status !== null) return clusterOf(status, listener);
     // A node that is starting or overloaded refuses at once.
     await new Promise<void>((resolve) => after(RETRY_MS, resolve));
   }
@@ -178,7 +179,7 @@ export async function currentTopics(
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;
   const found = await call.service.topics.read(call.caller, keys);
-  return "code" in found ? NO_TOPICS : buildCatalogue(call, cluster, found);
+  return isFault(found) ? NO_TOPICS : buildCatalogue(call, cluster, found);
 }
 
 export async function buildCatalogue(

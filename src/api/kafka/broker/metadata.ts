@@ -1,7 +1,7 @@
 // Metadata, DescribeTopicPartitions and DescribeCluster: the brokers, and the topics that a client
 // may see.
 
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { compareNames } from "../../../core/base/names.ts";
 import { sorted } from "../../../core/base/steps.ts";
 import { newSettingsIn } from "../../../core/entries/cluster-settings.ts";
@@ -190,7 +190,7 @@ async function describePartitions(
   if (cluster instanceof Disconnect) return cluster;
   for (let from: string | null = first; from !== null && !page.isFull;) {
     const read: TopicPage | Fault = await service.readPage(call.caller, from);
-    if ("code" in read) return NO_TOPICS;
+    if (isFault(read)) return NO_TOPICS;
     const known = await buildCatalogue(call, cluster, read.topics);
     await slices.each(
       known.topics.keys(),

@@ -16,11 +16,11 @@ import {
 import { statusOf } from "../../service/fault-status.ts";
 import { andThen } from "../../service/slices.ts";
 import { ERROR } from "../protocol/error-codes.ts";
-import { type Result, refused } from "./errors.ts";
+import { type KafkaFault, type Result, refused } from "./errors.ts";
 import { type Answer, type Call, Disconnect, type Right } from "./handler.ts";
 
 /** Null if the client has the right. The audit log records a denial. */
-export type Denial = Result | null;
+export type Denial = KafkaFault | null;
 
 /**
  * Ends a request for which this member cannot tell the client's rights. The connection then closes,

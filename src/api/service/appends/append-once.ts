@@ -5,7 +5,6 @@ import { DEFAULT_TOPIC } from "../../../core/entries/topics.ts";
 import type { AppendOnceResponse } from "../../proto/generated/messages.ts";
 import type { AppendOnceRequest } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../caller.ts";
-import type { Faulted } from "../node-requests.ts";
 import type { SpreadAppends } from "./spread-appends.ts";
 
 const NOT_PLAIN: Fault = {
@@ -17,10 +16,10 @@ export async function appendOnce(
   spreads: SpreadAppends,
   caller: Caller,
   { idempotencyKey, append }: AppendOnceRequest,
-): Promise<AppendOnceResponse | Faulted> {
+): Promise<AppendOnceResponse | Fault> {
   const { records, expectedEndOffset, fencingToken, producerId, epoch, sequence } = append;
   if (producerId + epoch + sequence > 0 || append.gzip !== null || append.transactionId)
-    return { kind: "fault", fault: NOT_PLAIN };
+    return NOT_PLAIN;
   const { topic = { name: DEFAULT_TOPIC, partition: null } } = append;
   const request = { topic, records, expectedEndOffset, fencingToken, idempotencyKey };
   const { parts: stored, fault } = await spreads.append(caller, request);
@@ -32,5 +31,5 @@ export async function appendOnce(
   if (fault === null) return { parts, duplicate: stored[0]?.duplicate === true };
   // Adds the number of appended records to the fault. The client gets each of its fields in `facts`.
   const appended = parts.reduce((sum, { count }) => sum + count, 0);
-  return { kind: "fault", fault: { ...fault, ...(appended > 0 && { appended }) } };
+  return { ...fault, ...(appended > 0 && { appended }) };
 }

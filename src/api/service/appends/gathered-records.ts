@@ -2,12 +2,12 @@
 // entry. Consensus, the log and the followers then do their work once for all of them. No record
 // waits for others: the node would not have seen it before its turn anyway.
 
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import type { Offset } from "../../../core/base/ids.ts";
 import { draftOf } from "../../../core/entries/record-batch.ts";
-import type { Answer } from "../../../core/ports/client-requests.ts";
 import type { Clock } from "../../../core/ports/clock.ts";
 import type { Caller } from "../caller.ts";
-import type { Respond } from "../in-flight.ts";
+import type { Appended, Respond } from "../in-flight.ts";
 import { type NodeRequests, traceAppend } from "../node-requests.ts";
 
 /** Runs `run` before the node's next turn, and makes that turn come soon. */
@@ -73,8 +73,7 @@ export class GatheredRecords {
   #withoutCancelled(records: readonly Gathered[]): Gathered[] {
     return records.filter(({ caller, respond }) => {
       if (caller?.isGone !== true) return true;
-      const requestId = this.#node.inFlight.nextId();
-      respond({ kind: "fault", requestId, fault: { code: "cancelled" } });
+      respond({ code: "cancelled" });
       return false;
     });
   }
@@ -93,8 +92,8 @@ function respondToEach(records: readonly Gathered[], clock: Pick<Clock, "now">):
 }
 
 /** The answer for the record at this place in the entry. */
-function answerAt(answer: Answer, at: number): Answer {
-  if (answer.kind !== "appended") return answer;
+function answerAt(answer: Appended | Fault, at: number): Appended | Fault {
+  if (isFault(answer)) return answer;
   // PERF: a spread costs several times as much.
   const { kind, requestId, index, term, durableAt, duplicate } = answer;
   const offset = (answer.offset + at) as Offset;

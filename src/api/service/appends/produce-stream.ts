@@ -1,9 +1,8 @@
 // A stream of appends: many are in flight, the responses come in the order of the requests, and the
 // first failure ends it. Back-pressure works in both directions.
 
-import type { Fault } from "../../../core/base/faults.ts";
-import type { Answer } from "../../../core/ports/client-requests.ts";
-import type { Respond } from "../in-flight.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
+import type { Appended, Respond } from "../in-flight.ts";
 
 /** Receives the responses of a stream. */
 export interface ProduceSink<Response> {
@@ -15,10 +14,8 @@ export interface ProduceSink<Response> {
   ended(fault: Fault | null): void;
 }
 
-type Appended = Extract<Answer, { kind: "appended" }>;
-
 interface Slot {
-  answer: Answer | null;
+  answer: Appended | Fault | null;
 }
 
 export class ProduceStream<Request, Response> {
@@ -64,7 +61,7 @@ export class ProduceStream<Request, Response> {
   pushFault(fault: Fault): void {
     if (this.#isFailing) return;
     this.#isFailing = true;
-    this.#slots.push({ answer: { kind: "fault", requestId: 0 as Answer["requestId"], fault } });
+    this.#slots.push({ answer: fault });
     this.#release();
   }
 
@@ -91,9 +88,8 @@ export class ProduceStream<Request, Response> {
       const answer = this.#slots[0]?.answer ?? null;
       if (answer === null) break;
       this.#slots.shift();
-      if (answer.kind === "appended")
-        this.#isBlocked = !this.#sink.produced(this.#answered(answer));
-      else this.#end(answer.kind === "fault" ? answer.fault : { code: "outcome-unknown" });
+      if (isFault(answer)) this.#end(answer);
+      else this.#isBlocked = !this.#sink.produced(this.#answered(answer));
     }
     if (this.#hasEnded) return;
     if (this.#isFinished && this.#slots.length === 0) this.#end(null);

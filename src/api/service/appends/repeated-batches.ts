@@ -2,7 +2,7 @@
 // use one again for other records, which the node would acknowledge and drop.
 
 import { equalBytes } from "../../../core/base/encoding/bytes.ts";
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import type { Offset } from "../../../core/base/ids.ts";
 import { type Draft, FRAME_HEADER_BYTES, GZIP_CODEC } from "../../../core/entries/entry.ts";
 import {
@@ -34,13 +34,13 @@ export class RepeatedBatches {
     const isKept = draft.producerId !== 0 && draft.epoch < TRANSIENT_EPOCH_MIN;
     if (!isKept || draft.transaction !== undefined) return respond;
     return (answer) => {
-      if (answer.kind !== "appended" || !answer.duplicate) return respond(answer);
-      const { requestId, offset, partition = 0 } = answer;
+      if (isFault(answer) || !answer.duplicate) return respond(answer);
+      const { offset, partition = 0 } = answer;
       const topic = { name, partition, ...(id !== undefined && { id }) };
       // Defers the read, because the node is in the middle of its turn.
       void Promise.resolve()
         .then(() => this.#compare(draft, topic, offset))
-        .then((fault) => respond(fault === null ? answer : { kind: "fault", requestId, fault }));
+        .then((fault) => respond(fault ?? answer));
     };
   }
 
@@ -54,11 +54,11 @@ export class RepeatedBatches {
       wait: false,
     } as const;
     const found = await this.#node.read(new Caller(null), part);
-    if ("code" in found) return found.code === "offset-out-of-range" ? null : UNKNOWN;
+    if (isFault(found)) return found.code === "offset-out-of-range" ? null : UNKNOWN;
     const [entry] = found.entries;
     if (entry === undefined) return null;
     const stored = recordsOf(entry, offset, this.#packing);
-    if (!Array.isArray(stored)) return UNKNOWN;
+    if (isFault(stored)) return UNKNOWN;
     const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
     const plain = draft.codec === GZIP_CODEC ? this.#packing.unpack(body, draft.rawLength) : body;
     const sent = plain && decodeBatch(plain);

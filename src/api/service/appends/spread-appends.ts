@@ -7,7 +7,7 @@
 // left out.
 
 import { assert } from "../../../core/base/assert.ts";
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { partitionOfKey } from "../../../core/base/partitioner.ts";
 import { type NewRecord, withEmptyAsData } from "../../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../../core/entries/topics.ts";
@@ -102,7 +102,7 @@ export class SpreadAppends {
     this.#bytes += bytes;
     try {
       const layout = await this.#findLayout(caller, topic);
-      if ("code" in layout) return { parts: [], fault: layout };
+      if (isFault(layout)) return { parts: [], fault: layout };
       const request = {
         ...NO_CONDITIONS,
         ...rest,
@@ -125,7 +125,7 @@ export class SpreadAppends {
     // A follower may not know yet that the topic was replaced, or has got more partitions.
     const consistency = this.#ports.node.raft()?.role === "leader" ? "local" : "linearizable";
     const answer = await this.#ports.topics.list(caller, { name, consistency });
-    if (answer.kind === "fault") return answer.fault;
+    if (isFault(answer)) return answer;
     const [topic] = answer.topics;
     if (topic === undefined) return { code: "unknown-topic", topic: name };
     return { id: id ?? topic.id, partitions: topic.partitions.length };
@@ -175,9 +175,9 @@ export class SpreadAppends {
       const faults: Fault[] = [];
       open = open.filter(({ partition, positions }, nth) => {
         const answer = answers[nth] as (typeof answers)[number];
-        if (answer.kind === "fault") faults.push(answer.fault);
+        if (isFault(answer)) faults.push(answer);
         else stored.push({ ...answer, partition, positions });
-        return answer.kind === "fault";
+        return isFault(answer);
       });
       if (faults[0] === undefined) return { parts: stored, fault: null };
       unknown ??= faults.find(({ code }) => code === "outcome-unknown");

@@ -3,18 +3,13 @@
 // much it needs: if that is not free, the answer is dropped, and the fetch queues and reads again.
 
 import { assert } from "../../../core/base/assert.ts";
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { after, type Instant, millis, NEVER, type RequestId } from "../../../core/base/ids.ts";
 import { KAFKA_CODEC } from "../../../core/entries/entry.ts";
 import { unpackedLengthOf } from "../../../core/entries/entry-records.ts";
 import { type FetchedBatch, frameBytesOf } from "../../../core/entries/joining/joined-batch.ts";
-import type {
-  Answer,
-  ClientRequest,
-  FetchedPart,
-  FetchPart,
-} from "../../../core/ports/client-requests.ts";
-import { BUSY_RETRY_MS, type InFlight, type Respond } from "../in-flight.ts";
+import type { ClientRequest, FetchedPart, FetchPart } from "../../../core/ports/client-requests.ts";
+import { type AnswerTo, BUSY_RETRY_MS, type InFlight, type Respond } from "../in-flight.ts";
 import { Share } from "./budget.ts";
 import {
   type ResponseFormat,
@@ -24,7 +19,7 @@ import {
   SMALL_BYTES_MAX,
 } from "./responses.ts";
 
-type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
+export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
 export const NO_MEMORY: Fault = {
   code: "overloaded",
@@ -48,7 +43,7 @@ interface Queued {
   readonly request: FetchRequest;
   readonly deadline: Instant;
   readonly responses: Responses;
-  readonly respond: Respond;
+  readonly respond: Respond<"fetch-partitions">;
   /** The places of the parts that were in the dropped answer; null before the first read. */
   places: readonly number[] | null;
   readonly share: Share;
@@ -77,7 +72,12 @@ export class ChargedReads {
   }
 
   /** As `InFlight.ask`. The current response of `responses` holds the answer's memory. */
-  ask(asked: FetchRequest, deadline: Instant, responses: Responses, respond: Respond): void {
+  ask(
+    asked: FetchRequest,
+    deadline: Instant,
+    responses: Responses,
+    respond: Respond<"fetch-partitions">,
+  ): void {
     const isShortened = asked.bytesMax > SHORT_BYTES && this.#memory.isShort;
     const request = isShortened ? { ...asked, bytesMax: SHORT_BYTES } : asked;
     const { bytesMax, parts } = request;
@@ -93,7 +93,7 @@ export class ChargedReads {
       return;
     }
     this.#inFlight.ask(request, deadline, (answer) => {
-      if (answer.kind !== "fetched-partitions") return respond(answer);
+      if (isFault(answer)) return respond(answer);
       const size = measure(answer.parts, responses, asked.bytesMax);
       if (responses.maybeTake(size)) return respond(answer);
       const places = answer.parts.map(({ nth }) => nth);
@@ -154,11 +154,11 @@ export class ChargedReads {
     return { ...single, requestId: this.#inFlight.nextId(), parts, bytesMax };
   }
 
-  #hasRead(queued: Queued, answer: Answer): void {
+  #hasRead(queued: Queued, answer: AnswerTo<"fetch-partitions"> | Fault): void {
     const { request, responses, share, places } = queued;
     queued.readId = null;
-    if (answer.kind !== "fetched-partitions") {
-      this.#fail(queued, answer.kind === "fault" ? answer.fault : NO_MEMORY);
+    if (isFault(answer)) {
+      this.#fail(queued, answer);
       return;
     }
     const size = measure(answer.parts, responses, request.bytesMax);
@@ -189,7 +189,7 @@ export class ChargedReads {
     this.#queued.delete(requestId);
     this.#release(queued);
     if (isKept === true && queued.places !== null) this.#inFlight.release(requestId);
-    queued.respond({ kind: "fault", requestId, fault });
+    queued.respond(fault);
   }
 
   #release({ size, share }: Queued): void {
@@ -210,7 +210,7 @@ function measure(parts: readonly FetchedPart[], reader: Responses, bytesMax: num
 
 /** False for a part that found no room in its answer. */
 function hasNews({ result }: FetchedPart): boolean {
-  return "code" in result || result.entries.length > 0 || result.nextOffset !== undefined;
+  return isFault(result) || result.entries.length > 0 || result.nextOffset !== undefined;
 }
 
 /** A response stops converting entries after the one that passes `bytesMax`. */
@@ -221,7 +221,7 @@ export function sizeOf(
 ): ResponseSize {
   let [stored, gaps, growth, growthMax] = [0, 0, 0, 0];
   for (const { result } of parts) {
-    if ("code" in result || result.entries.length === 0) continue;
+    if (isFault(result) || result.entries.length === 0) continue;
     const before = stored;
     for (const entry of result.entries) {
       stored += frameBytesOf(entry);

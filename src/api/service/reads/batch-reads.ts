@@ -1,7 +1,7 @@
 // Reads of whole batches: where they begin, how fresh they must be, how long they wait, and streams
 // of them. log-service.ts checks access and passes the requests to the node.
 
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { millis, type Offset, type WallMs } from "../../../core/base/ids.ts";
 import type { Steps } from "../../../core/base/steps.ts";
 import type { Entry } from "../../../core/entries/entry.ts";
@@ -17,7 +17,7 @@ import {
   type ReadResponse,
 } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../caller.ts";
-import { type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+import type { NodeRequests } from "../node-requests.ts";
 import { placeOf } from "../topic-places.ts";
 import { batchesOf } from "./records.ts";
 
@@ -54,9 +54,9 @@ export class BatchReads {
   }
 
   /** Batches, or none if there were none within the waiting time. */
-  async read(caller: Caller, request: ReadRequest): Promise<Batches | Faulted> {
+  async read(caller: Caller, request: ReadRequest): Promise<Batches | Fault> {
     const begun = await this.#begin(caller, request);
-    if (begun.kind === "fault") return begun;
+    if (isFault(begun)) return begun;
     const { endOffset, maxWaitMs } = request;
     const { offset: from, topic, bounds } = begun;
     if (endOffset !== null && from >= endOffset) return this.#nothing(bounds);
@@ -73,18 +73,17 @@ export class BatchReads {
       endOffset,
       wait ? millis(waitMs) : undefined,
     );
-    if (answer.kind === "fetched") {
+    if (!isFault(answer)) {
       // A client that gets no batch for a time begins at the end, and must not skip held records.
       const held = isByTime && answer.isHeld ? answer.nextOffset : undefined;
       const found = held === undefined ? answer : { ...answer, endOffset: held };
       const whole = await this.#node.slices.run(this.batchesOf(found, bytesMax));
-      return whole.kind === "fault" ? whole : cutBatches(whole, from, request.recordsMax);
+      return isFault(whole) ? whole : cutBatches(whole, from, request.recordsMax);
     }
-    const fault = faultOf(answer);
     // No batch has this time or a later one, so the read begins at the end.
-    const isAtEnd = isByTime && fault.code === "offset-out-of-range";
-    const isNothing = isAtEnd || (wait && fault.code === "deadline-exceeded");
-    return isNothing ? this.#nothing(bounds) : { kind: "fault", fault };
+    const isAtEnd = isByTime && answer.code === "offset-out-of-range";
+    const isNothing = isAtEnd || (wait && answer.code === "deadline-exceeded");
+    return isNothing ? this.#nothing(bounds) : answer;
   }
 
   /**
@@ -93,7 +92,7 @@ export class BatchReads {
    */
   async stream(caller: Caller, request: ReadRequest, sink: BatchSink): Promise<Fault | null> {
     const begun = await this.#begin(caller, request);
-    if (begun.kind === "fault") return begun.fault;
+    if (isFault(begun)) return begun;
     const { endOffset } = request;
     const bytesMax = this.#bytesMax(request);
     const { topic } = begun;
@@ -105,10 +104,10 @@ export class BatchReads {
     const sendMore = async (): Promise<Fault | null> => {
       const what = { topic, ...time, from: from as Offset, bytesMax, wait };
       const answer = await this.#node.fetch(caller, what);
-      if (answer.kind !== "fetched") return faultOf(answer);
+      if (isFault(answer)) return answer;
       time = {};
       const batches = await this.#node.slices.run(this.batchesOf(answer, bytesMax));
-      if (batches.kind === "fault") return batches.fault;
+      if (isFault(batches)) return batches;
       from = offsetAfter(batches) ?? from;
       // With `await`, the entries would stay in memory while the client is slow.
       return sink.write(batches)?.then(() => null) ?? null;
@@ -125,12 +124,12 @@ export class BatchReads {
   async #begin(
     caller: Caller,
     { from, consistency, topic: target }: ReadRequest,
-  ): Promise<Begun | Faulted> {
+  ): Promise<Begun | Fault> {
     const topic = placeOf(target);
     const fault = await this.#node.freshen(caller, consistency);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const bounds = await this.#node.bounds(caller, topic);
-    if ("code" in bounds) return { kind: "fault", fault: bounds };
+    if (isFault(bounds)) return bounds;
     return { kind: "begun", offset: offsetOf(from, bounds), topic, bounds };
   }
 
@@ -142,9 +141,9 @@ export class BatchReads {
   *batchesOf(
     { entries, endOffset, startOffset, nextOffset }: PartitionEntries<FetchedBatch>,
     bytesMax: number,
-  ): Steps<Batches | Faulted> {
+  ): Steps<Batches | Fault> {
     const batches = yield* batchesOf(entries, this.#packing, bytesMax);
-    if (!Array.isArray(batches)) return { kind: "fault", fault: batches };
+    if (isFault(batches)) return batches;
     const response = { kind: "batches", batches, startOffset, endOffset } as const;
     const isWhole = batches.length === entries.length;
     return nextOffset !== undefined && isWhole ? { nextOffset, ...response } : response;

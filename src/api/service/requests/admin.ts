@@ -1,7 +1,7 @@
 // Requests of operators: the state of this member, changes of the cluster, and its gossip.
 // log-service.ts passes the requests to the node.
 
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { FEATURE_LEVEL_MAX } from "../../../core/base/features.ts";
 import { type Micros, millis, type NodeId, type Offset } from "../../../core/base/ids.ts";
 import type { ClusterFinding } from "../../../core/base/problems.ts";
@@ -20,13 +20,7 @@ import type { Member } from "../../gossip-host/membership-api.ts";
 import type { QueryOptions } from "../../gossip-host/membership-messages.ts";
 import { type Access, ADMIN, DESCRIBE, type Need, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import {
-  type Done,
-  doneIf,
-  type Faulted,
-  type NodeRequest,
-  type NodeRequests,
-} from "../node-requests.ts";
+import { DONE, type Done, type NodeRequest, type NodeRequests } from "../node-requests.ts";
 
 /** What an agent adds to the status. */
 export interface Examination {
@@ -70,7 +64,6 @@ export interface GossipControls extends MessageControls {
   keys(act: "list" | "install" | "use" | "remove", key: string): readonly string[];
 }
 
-const DONE: Done = { kind: "done" };
 /** A new member may take long to catch up; the client's own deadline is usually shorter. */
 const CHANGE_TIMEOUT: Micros = millis(3_600_000);
 
@@ -92,9 +85,9 @@ export class AdminRequests {
     this.#indexKind = indexKind;
   }
 
-  status(caller: Caller): StatusAnswer | Faulted {
+  status(caller: Caller): StatusAnswer | Fault {
     const refused = this.#access.refusal(caller, DESCRIBE);
-    if (refused !== null) return { kind: "fault", fault: refused };
+    if (refused !== null) return refused;
     const status = this.#node.status();
     if (status !== null) {
       const gossip = this.#gossip?.members() ?? [];
@@ -106,13 +99,13 @@ export class AdminRequests {
         indexKind: this.#indexKind,
       };
     }
-    return { kind: "fault", fault: { code: "not-serving", state: "opening" } };
+    return { code: "not-serving", state: "opening" };
   }
 
   /** The status, with what the agent finds. */
-  async examinedStatus(caller: Caller): Promise<(StatusAnswer & Examination) | Faulted> {
+  async examinedStatus(caller: Caller): Promise<(StatusAnswer & Examination) | Fault> {
     const answer = this.status(caller);
-    if (answer.kind === "fault") return answer;
+    if (isFault(answer)) return answer;
     return {
       ...answer,
       ...(await this.examine((need) => this.#access.decide(caller, need) === "allowed")),
@@ -120,23 +113,23 @@ export class AdminRequests {
   }
 
   /** Resolves once the change is committed. */
-  change(caller: Caller, change: MembershipChange): Promise<Done | Faulted> {
+  change(caller: Caller, change: MembershipChange): Promise<Done | Fault> {
     return this.#done(caller, { kind: "change-membership", change });
   }
 
   /** `to` is empty for the most caught-up voter. */
-  transfer(caller: Caller, to: string): Promise<Done | Faulted> {
+  transfer(caller: Caller, to: string): Promise<Done | Fault> {
     const name = to === "" ? null : (to as NodeId);
     return this.#done(caller, { kind: "transfer-leadership", to: name });
   }
 
-  async finishUpgrade(caller: Caller): Promise<{ featureLevel: number } | Faulted> {
+  async finishUpgrade(caller: Caller): Promise<{ featureLevel: number } | Fault> {
     const fault = this.#access.refusal(caller, ADMIN);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const level = FEATURE_LEVEL_MAX;
     if (this.#node.status()?.featureLevel === level) return { featureLevel: level };
     const raised = await this.#node.change(caller, { kind: "feature-level", level });
-    return raised.kind === "fault" ? raised : { featureLevel: level };
+    return isFault(raised) ? raised : { featureLevel: level };
   }
 
   /** Gossip starts after the service, if it is enabled. */
@@ -145,7 +138,7 @@ export class AdminRequests {
   }
 
   /** Refused if `name` is not this node's. */
-  leave(caller: Caller, name: string): Promise<Done | Faulted> {
+  leave(caller: Caller, name: string): Promise<Done | Fault> {
     return this.#useGossip(caller, ADMIN, async (gossip) => {
       const own = this.#node.status()?.name;
       if (name !== own) throw new Error(`this server is ${own}: send the request to ${name}`);
@@ -154,7 +147,7 @@ export class AdminRequests {
     });
   }
 
-  forceLeave(caller: Caller, name: string, prune: boolean): Promise<Done | Faulted> {
+  forceLeave(caller: Caller, name: string, prune: boolean): Promise<Done | Fault> {
     return this.#useGossip(caller, ADMIN, async (gossip) => {
       await gossip.forceLeave(name, prune);
       return DONE;
@@ -166,14 +159,14 @@ export class AdminRequests {
     caller: Caller,
     act: Parameters<GossipControls["keys"]>[0],
     key: string,
-  ): Promise<KeysAnswer | Faulted> {
+  ): Promise<KeysAnswer | Fault> {
     return this.#useGossip(caller, ADMIN, async (gossip) => {
       return { kind: "keys", keys: gossip.keys(act, key) } as const;
     });
   }
 
   /** `from` is empty for this node. */
-  roundTrip(caller: Caller, from: string, to: string): Promise<RoundTripAnswer | Faulted> {
+  roundTrip(caller: Caller, from: string, to: string): Promise<RoundTripAnswer | Fault> {
     return this.#useGossip(caller, DESCRIBE, async (gossip) => {
       const own = this.#node.status()?.name ?? "";
       const begin = from === "" ? own : from;
@@ -186,7 +179,7 @@ export class AdminRequests {
   sendEvent(
     caller: Caller,
     event: { readonly name: string; readonly payload: Uint8Array; readonly coalesce: boolean },
-  ): Promise<Done | Faulted> {
+  ): Promise<Done | Fault> {
     return this.#useGossip(caller, ADMIN, async (gossip) => {
       await gossip.sendEvent(event.name, event.payload, event.coalesce);
       return DONE;
@@ -229,7 +222,7 @@ export class AdminRequests {
     begin: (gossip: GossipControls) => Promise<() => Promise<Fault | null>>,
   ): Promise<Fault | null> {
     const run = await this.#useGossip(caller, need, begin);
-    return typeof run === "function" ? run() : run.fault;
+    return isFault(run) ? run : run();
   }
 
   /** An error of `use` is a refusal, and its message is for the operator. */
@@ -237,31 +230,34 @@ export class AdminRequests {
     caller: Caller,
     need: Need,
     use: (gossip: GossipControls) => Promise<Result>,
-  ): Promise<Result | Faulted> {
+  ): Promise<Result | Fault> {
     const refused = this.#access.refusal(caller, need);
-    if (refused !== null) return { kind: "fault", fault: refused };
+    if (refused !== null) return refused;
     try {
       if (this.#gossip === null) throw new Error("this member does not gossip");
       return await use(this.#gossip);
     } catch (error) {
       const what = error instanceof Error ? error.message : String(error);
-      return { kind: "fault", fault: { code: "change-refused", what } };
+      return { code: "change-refused", what };
     }
   }
 
-  async #done(caller: Caller, request: NodeRequest): Promise<Done | Faulted> {
+  async #done(
+    caller: Caller,
+    request: Extract<NodeRequest, { kind: "change-membership" | "transfer-leadership" }>,
+  ): Promise<Done | Fault> {
     const refused = this.#access.refusal(caller, ADMIN);
-    if (refused !== null) return { kind: "fault", fault: refused };
-    return doneIf(await this.#node.ask(caller, request, CHANGE_TIMEOUT), "done");
+    if (refused !== null) return refused;
+    return this.#node.ask(caller, request, CHANGE_TIMEOUT);
   }
 
   /** Once it resolves, no reader gets records before `before`. */
-  async trim(caller: Caller, before: number): Promise<Trimmed | Faulted> {
+  async trim(caller: Caller, before: number): Promise<Trimmed | Fault> {
     const refused = this.#access.refusal(caller, topicNeed(DEFAULT_TOPIC, "delete"));
-    if (refused !== null) return { kind: "fault", fault: refused };
+    if (refused !== null) return refused;
     const control = { kind: "trim", startOffset: before as Offset } as const;
     const trimmed = await this.#node.change(caller, control);
-    if (trimmed.kind === "fault") return trimmed;
+    if (isFault(trimmed)) return trimmed;
     return { kind: "trimmed", startOffset: this.#node.status()?.startOffset ?? before };
   }
 }

@@ -2,7 +2,7 @@
 // the requests to the node.
 
 import { utf8Length } from "../../../core/base/encoding/utf8.ts";
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import type { Offset } from "../../../core/base/ids.ts";
 import { CURSOR_NAME_BYTES_MAX } from "../../../core/entries/control.ts";
 import type { Control } from "../../../core/entries/entry.ts";
@@ -16,13 +16,7 @@ import type {
 import type { CommitCursorRequest, TopicTarget } from "../../proto/rpc-messages.ts";
 import { type Access, cursorNeed, needFor } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import {
-  type AppendConditions,
-  type Done,
-  type Faulted,
-  faultOf,
-  type NodeRequests,
-} from "../node-requests.ts";
+import type { AppendConditions, Done, NodeRequests } from "../node-requests.ts";
 import { placeOf } from "../topic-places.ts";
 import { takePage } from "./pages.ts";
 
@@ -42,40 +36,40 @@ export class CursorRequests {
     this.#access = access;
   }
 
-  commit(caller: Caller, request: CommitCursorRequest): Promise<Done | Faulted> {
+  commit(caller: Caller, request: CommitCursorRequest): Promise<Done | Fault> {
     const { name, ttlMs, expected } = request;
     const offset = request.offset as Offset;
     const at = expected === undefined ? {} : { expectedCursor: expected as Offset | null };
     return this.#move(caller, { kind: "cursor", name, offset, ttlMs }, at);
   }
 
-  delete(caller: Caller, { name, expectedOffset }: DeleteCursorRequest): Promise<Done | Faulted> {
+  delete(caller: Caller, { name, expectedOffset }: DeleteCursorRequest): Promise<Done | Fault> {
     const at = expectedOffset === null ? {} : { expectedCursor: expectedOffset as Offset };
     return this.#move(caller, { kind: "cursor", name, offset: null, ttlMs: 0 }, at);
   }
 
-  fetch(caller: Caller, request: FetchCursorRequest): Promise<Fetched | Faulted> {
+  fetch(caller: Caller, request: FetchCursorRequest): Promise<Fetched | Fault> {
     return this.#node.confirmed(caller, () => this.#fetch(caller, request));
   }
 
-  async #fetch(caller: Caller, request: FetchCursorRequest): Promise<Fetched | Faulted> {
+  async #fetch(caller: Caller, request: FetchCursorRequest): Promise<Fetched | Fault> {
     const { name, consistency } = request;
     const fault = this.#refusal(caller, name) ?? (await this.#node.freshen(caller, consistency));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const answer = await this.#node.ask(caller, { kind: "read-cursors", names: [name] });
-    if (answer.kind !== "cursors") return { kind: "fault", fault: faultOf(answer) };
+    if (isFault(answer)) return answer;
     const [cursor] = answer.cursors;
     if (cursor !== undefined) return { kind: "cursor", cursor };
-    return { kind: "fault", fault: { code: "cursor-not-found", name } };
+    return { code: "cursor-not-found", name };
   }
 
   /** The cursors with this prefix that the client may read, by name. */
-  async list(caller: Caller, request: ListCursorsRequest): Promise<Cursors | Faulted> {
+  async list(caller: Caller, request: ListCursorsRequest): Promise<Cursors | Fault> {
     const { prefix, consistency } = request;
     const fault = await this.#node.freshen(caller, consistency);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const answer = await this.#node.ask(caller, { kind: "read-cursors", names: null });
-    if (answer.kind !== "cursors") return { kind: "fault", fault: faultOf(answer) };
+    if (isFault(answer)) return answer;
     const begins = answer.cursors.filter(({ name }) => name.startsWith(prefix));
     const page = await takePage<CursorInfo, CursorInfo>(begins, request.from, {
       getName: ({ name }) => name,
@@ -84,7 +78,7 @@ export class CursorRequests {
           allows(cursorNeed(cursor.name)) ? cursor : null,
         ),
     });
-    if ("code" in page) return { kind: "fault", fault: page };
+    if (isFault(page)) return page;
     return { kind: "cursors", cursors: page.items, next: page.next };
   }
 
@@ -92,12 +86,12 @@ export class CursorRequests {
     caller: Caller,
     { token, expectedToken }: Pick<FenceRequest, "token" | "expectedToken">,
     topic?: TopicTarget,
-  ): Promise<Done | Faulted> {
+  ): Promise<Done | Fault> {
     const refused = this.#access.refusal(caller, needFor(topic, "write"));
-    if (refused !== null) return { kind: "fault", fault: refused };
+    if (refused !== null) return refused;
     if (utf8Length(token) > CURSOR_NAME_BYTES_MAX) {
       const what = `token: above ${CURSOR_NAME_BYTES_MAX} bytes`;
-      return { kind: "fault", fault: { code: "malformed", what } };
+      return { code: "malformed", what };
     }
     const condition = expectedToken === null ? {} : { fencingToken: expectedToken };
     const conditions = { ...condition, topic: placeOf(topic) };
@@ -108,9 +102,9 @@ export class CursorRequests {
     caller: Caller,
     control: Extract<Control, { kind: "cursor" }>,
     conditions: AppendConditions,
-  ): Promise<Done | Faulted> {
+  ): Promise<Done | Fault> {
     const fault = this.#refusal(caller, control.name);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     return this.#node.change(caller, control, conditions);
   }
 

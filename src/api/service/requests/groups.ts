@@ -2,7 +2,8 @@
 // the right to consume as the group, and to consume each topic. log-service.ts passes the requests
 // to the node.
 
-import type { Fault } from "../../../core/base/faults.ts";
+import { assert } from "../../../core/base/assert.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import {
   DEFAULT_PARTITION,
   type Micros,
@@ -29,7 +30,8 @@ import type {
 } from "../../proto/generated/messages.ts";
 import { type Access, groupNeed, type Need, type OperationOn, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+import type { AnswerTo } from "../in-flight.ts";
+import { DONE, type Done, type NodeRequests } from "../node-requests.ts";
 import { inChunks } from "../slices.ts";
 
 /** What a member owns. */
@@ -69,55 +71,59 @@ export class GroupRequests {
     this.#access = access;
   }
 
-  async join(caller: Caller, request: JoinGroupRequest): Promise<Membership | Faulted> {
+  async join(caller: Caller, request: JoinGroupRequest): Promise<Membership | Fault> {
     const { instance, topics } = request;
     for (const topic of topics) {
       const what = validateTopicName(topic);
-      if (what !== null) return { kind: "fault", fault: { code: "invalid-topic", topic, what } };
+      if (what !== null) return { code: "invalid-topic", topic, what };
       const fault = this.#access.refusal(caller, topicNeed(topic, "read"));
-      if (fault !== null) return { kind: "fault", fault };
+      if (fault !== null) return fault;
     }
     return this.#member(caller, { ...request, kind: "join", instance: instance || null });
   }
 
-  heartbeat(caller: Caller, request: HeartbeatRequest): Promise<Membership | Faulted> {
+  heartbeat(caller: Caller, request: HeartbeatRequest): Promise<Membership | Fault> {
     const { instance, released, waitMs } = request;
     const ids = released.map(({ id }) => id as PartitionId);
     const own = { instance: instance || null, released: ids };
     return this.#member(caller, { ...request, kind: "heartbeat", ...own }, waitMs);
   }
 
-  async leave(caller: Caller, request: LeaveGroupRequest): Promise<Done | Faulted> {
+  async leave(caller: Caller, request: LeaveGroupRequest): Promise<Done | Fault> {
     const { group, member, instance } = request;
     const own = { kind: "leave", group, member, instance: instance || null } as const;
-    return doneIf(await this.#askAsMember(caller, own), "group-member");
+    const answer = await this.#askAsMember(caller, own);
+    return isFault(answer) ? answer : DONE;
   }
 
-  async #member(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Membership | Faulted> {
+  async #member(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Membership | Fault> {
     const answer = await this.#askAsMember(caller, request, waitMs);
-    if (answer.kind !== "group-member" || answer.answer.kind !== "assigned") {
-      return { kind: "fault", fault: faultOf(answer) };
-    }
+    if (isFault(answer)) return answer;
+    assert(answer.answer.kind === "assigned", "a join or a heartbeat gets an assignment");
     const { generation, since, version, givesUp } = answer.answer;
     const { places: partitions } = answer;
     const fault = this.#refusalOfPlaces(caller, partitions);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const asked = new Set(givesUp);
     const given = partitions.filter(({ id }) => asked.has(id));
     return { kind: "membership", generation, since, version, partitions, givesUp: given };
   }
 
-  async #askAsMember(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Answer | Faulted> {
+  async #askAsMember(
+    caller: Caller,
+    request: GroupRequest,
+    waitMs = 0,
+  ): Promise<AnswerTo<"group-member"> | Fault> {
     // The answer renews the member's lease, so it must not come from a deposed leader.
     const fault = this.#refusal(caller, request.group) ?? (await this.confirmLeader(caller));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const timeout = (this.#node.timeout + millis(waitMs)) as Micros;
     return this.#node.ask(caller, { kind: "group-member", request }, timeout);
   }
 
-  async commit(caller: Caller, request: CommitOffsetsRequest): Promise<Done | Faulted> {
+  async commit(caller: Caller, request: CommitOffsetsRequest): Promise<Done | Fault> {
     const change = await this.checkedCommit(caller, request);
-    if ("code" in change) return { kind: "fault", fault: change };
+    if (isFault(change)) return change;
     return this.#node.change(caller, { kind: "group", change }, { isForward: request.forwardOnly });
   }
 
@@ -127,11 +133,11 @@ export class GroupRequests {
     const fault = this.#refusal(caller, group);
     if (fault !== null) return fault;
     let offsets = await this.#checkedOffsets(caller, request);
-    if ("code" in offsets && !NEED_NO_CONFIRMATION.has(offsets.code)) {
+    if (isFault(offsets) && !NEED_NO_CONFIRMATION.has(offsets.code)) {
       // This member may not have the partition or the records yet.
       offsets = (await this.confirmLeader(caller)) ?? (await this.#checkedOffsets(caller, request));
     }
-    if ("code" in offsets) return offsets;
+    if (isFault(offsets)) return offsets;
     const what = validateOffsets(offsets);
     if (what !== null) return { code: "malformed", what };
     const by = member === "" ? null : { generation, member };
@@ -152,14 +158,14 @@ export class GroupRequests {
       named.push(name === "" ? (id as PartitionId) : { name, partition });
     }
     const found = await this.findPartitions(caller, named);
-    return "code" in found ? found : this.#offsetsIn(caller, request, found);
+    return isFault(found) ? found : this.#offsetsIn(caller, request, found);
   }
 
   #offsetsIn(caller: Caller, request: CommitOffsetsRequest, found: Found): GroupOffset[] | Fault {
     const offsets: GroupOffset[] = [];
     for (const [at, { partition, offset, metadata }] of request.offsets.entries()) {
       const place = found[at] as Found[number];
-      if ("code" in place) {
+      if (isFault(place)) {
         // A member goes on with its other partitions when a topic is deleted.
         const isLost = request.member !== "" && partition?.topic === "";
         return isLost
@@ -190,7 +196,7 @@ export class GroupRequests {
     for (const chunk of inChunks(partitions, STEP_PARTITIONS)) {
       await this.#node.slices.pause();
       const found = await this.#findInOneStep(caller, chunk);
-      if ("code" in found) return found;
+      if (isFault(found)) return found;
       all.push(...found);
     }
     return all;
@@ -202,59 +208,65 @@ export class GroupRequests {
   ): Promise<Found | Fault> {
     const request = { kind: "read-partitions", partitions, isLive: true } as const;
     let answer = await this.#node.ask(caller, request);
-    if (answer.kind === "fault" && answer.fault.code === "not-leader") {
+    if (isFault(answer) && answer.code === "not-leader") {
       const isNew = this.#node.raft()?.role === "leader";
-      const fault = isNew ? await this.confirmLeader(caller) : answer.fault;
+      const fault = isNew ? await this.confirmLeader(caller) : answer;
       if (fault !== null) return fault;
       answer = await this.#node.ask(caller, request);
     }
-    return answer.kind === "partitions" ? answer.partitions : faultOf(answer);
+    return isFault(answer) ? answer : answer.partitions;
   }
 
   /** Null if a majority still follows this node, and it has everything that is committed. */
   async confirmLeader(caller: Caller): Promise<Fault | null> {
     const answer = await this.#node.ask(caller, { kind: "check-tail" });
-    return answer.kind === "tail" ? null : faultOf(answer);
+    return isFault(answer) ? answer : null;
   }
 
   /** Deleting offsets needs the same rights as setting them. */
-  async delete(caller: Caller, group: string): Promise<Done | Faulted> {
+  async delete(caller: Caller, group: string): Promise<Done | Fault> {
     const refused = this.#refusal(caller, group, "delete") ?? (await this.confirmLeader(caller));
-    if (refused !== null) return { kind: "fault", fault: refused };
+    if (refused !== null) return refused;
     const answer = await this.#node.ask(caller, { kind: "read-groups", names: [group] });
-    const fault =
-      answer.kind === "groups"
-        ? this.#refusalOfPlaces(caller, answer.groups[0]?.offsets ?? [])
-        : faultOf(answer);
-    if (fault !== null) return { kind: "fault", fault };
+    const fault = isFault(answer)
+      ? answer
+      : this.#refusalOfPlaces(caller, answer.groups[0]?.offsets ?? []);
+    if (fault !== null) return fault;
     return this.#node.change(caller, { kind: "group", change: { kind: "delete", group } });
   }
 
   /** The groups that the client may use, by name, with the topics that it may see. */
-  list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
+  list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Fault> {
     return this.#node.confirmed(caller, () => this.#list(caller, request));
   }
 
-  async #list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
+  async #list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Fault> {
     const { name, consistency, from, fromPartition } = request;
     const refused = name === "" ? null : this.#refusal(caller, name, "describe");
     const fault = refused ?? (await this.#node.freshen(caller, consistency));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const names = name === "" ? null : [name];
     const groups: GroupInfo[] = [];
     let next: string | undefined = from ?? "";
     let partition = fromPartition as PartitionId | null;
     do {
-      const page = { from: next, ...(partition !== null && { fromPartition: partition }) };
-      const answer: Answer = await this.#node.ask(caller, { kind: "read-groups", names, ...page });
-      if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
+      const page: { from: string; fromPartition?: PartitionId } = {
+        from: next,
+        ...(partition !== null && { fromPartition: partition }),
+      };
+      const answer: AnswerTo<"read-groups"> | Fault = await this.#node.ask(caller, {
+        kind: "read-groups",
+        names,
+        ...page,
+      });
+      if (isFault(answer)) return answer;
       const visible = await this.#access.keepAllowed(
         caller,
         this.#node.slices,
         answer.groups,
         (group, allows) => this.#visiblePart(group, allows),
       );
-      if ("code" in visible) return { kind: "fault", fault: visible };
+      if (isFault(visible)) return visible;
       groups.push(...visible);
       const { nextPartition } = answer;
       if (nextPartition !== undefined && visible.at(-1)?.name === answer.next)
@@ -265,7 +277,7 @@ export class GroupRequests {
       if (next !== undefined) await this.#node.slices.pause();
     } while (names === null && next !== undefined && (from === null || groups.length === 0));
     if (name !== "" && groups.length === 0) {
-      return { kind: "fault", fault: { code: "group-not-found", group: name } };
+      return { code: "group-not-found", group: name };
     }
     return {
       kind: "groups",

@@ -1,5 +1,6 @@
 // Requests of operators about the objects in which topics keep their old records.
 
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { NO_STORE } from "../../../core/entries/offload-settings.ts";
 import type { OffloadStatus } from "../../../core/node/offload/status.ts";
 import type {
@@ -11,7 +12,7 @@ import type {
 import type { FindOrphansRequest, FindOrphansResponse } from "../../proto/generated/messages.ts";
 import { type Access, ADMIN } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+import type { Done, NodeRequests } from "../node-requests.ts";
 
 /** The node's object store, for work that the node need not know of. */
 export interface DirectStore {
@@ -21,10 +22,7 @@ export interface DirectStore {
 /** A younger object may be an upload that a new leader does not know of yet. */
 const ORPHAN_AGE_MS = 24 * 3_600_000;
 
-const refused = (what: string): Faulted => ({
-  kind: "fault",
-  fault: { code: "change-refused", what },
-});
+const refused = (what: string): Fault => ({ code: "change-refused", what });
 
 export class OffloadRequests {
   readonly #node: NodeRequests;
@@ -46,33 +44,33 @@ export class OffloadRequests {
     return Boolean(this.status?.address);
   }
 
-  async adopt(caller: Caller, isCopy: boolean): Promise<Done | Faulted> {
+  async adopt(caller: Caller, isCopy: boolean): Promise<Done | Fault> {
     const fault = this.#access.refusal(caller, ADMIN);
-    if (fault !== null) return { kind: "fault", fault };
-    return doneIf(await this.#node.ask(caller, { kind: "adopt-objects", isCopy }), "done");
+    if (fault !== null) return fault;
+    return this.#node.ask(caller, { kind: "adopt-objects", isCopy });
   }
 
   /** The store is listed before the log is asked, so an object that gets listed meanwhile is no orphan. */
   async findOrphans(
     caller: Caller,
     { page, remove }: FindOrphansRequest,
-  ): Promise<FindOrphansResponse | Faulted> {
+  ): Promise<FindOrphansResponse | Fault> {
     const fault =
       this.#access.refusal(caller, ADMIN) ?? (await this.#node.freshen(caller, "leader"));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const [store, writer] = [this.#store, this.status?.writer];
     if (store === null || writer === undefined) return refused(NO_STORE);
     const claimsFolder = `${writer}/claims/`;
     const listed = await list(store, `${writer}/`, page || null);
-    if (listed.kind === "fault") return listed;
+    if (isFault(listed)) return listed;
     const claims = await list(store, claimsFolder, null);
-    if (claims.kind === "fault") return claims;
+    if (isFault(claims)) return claims;
     const objects = listed.objects.filter(({ name }) => !name.startsWith(claimsFolder));
     const names = [...objects, ...claims.objects].map(({ name }) => name);
     const stale = await this.#node.freshen(caller, "linearizable");
-    if (stale !== null) return { kind: "fault", fault: stale };
+    if (stale !== null) return stale;
     const answer = await this.#node.ask(caller, { kind: "find-unlisted", names });
-    if (answer.kind !== "unlisted") return { kind: "fault", fault: faultOf(answer) };
+    if (isFault(answer)) return answer;
     const unlisted = new Set(answer.names);
     if (claims.objects.some(({ name }) => unlisted.has(name)))
       return refused(

@@ -1,6 +1,6 @@
 // Paginates the listings that the node returns whole: cursors, transactions and subjects.
 
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { compareNames, nameAfter } from "../../../core/base/names.ts";
 
 /** A page ends once it has about this many values. */
@@ -29,7 +29,7 @@ export async function takePage<Item, Shown>(
     for (let weight = 0; end < rest.length && weight < weightMax; end++)
       weight += weigh(rest[end] as Item);
     const items = await keepVisible(rest.slice(start, end));
-    if ("code" in items) return items;
+    if (isFault(items)) return items;
     if (end === rest.length) return { items, next: "" };
     const last = items.at(-1);
     if (last !== undefined) return { items, next: nameAfter(getName(last)) };

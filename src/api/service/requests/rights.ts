@@ -1,6 +1,7 @@
 // Requests that list, change and explain the users and rules in the log. Changes from every API pass
 // through here, and so reach the audit log.
 
+import { type Fault, isFault, malformed } from "../../../core/base/faults.ts";
 import {
   type AccessChange,
   describeAccessChange,
@@ -16,7 +17,7 @@ import type {
 } from "../../proto/generated/messages.ts";
 import { type Access, GRANT, LIST_RIGHTS, needOf } from "../access.ts";
 import { Caller } from "../caller.ts";
-import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requests.ts";
+import type { AppendConditions, Done, NodeRequests } from "../node-requests.ts";
 import type { RightsLease } from "../rights/lease.ts";
 import { canonicalHost } from "../rights/matching.ts";
 import { validateAccessChange } from "../rights/validation.ts";
@@ -54,9 +55,9 @@ export class RightRequests {
     caller: Caller,
     parts: Partial<AccessChange>,
     conditions: AppendConditions = {},
-  ): Promise<Done | Faulted> {
+  ): Promise<Done | Fault> {
     const fault = this.#access.refusalOfAct(caller, GRANT);
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const change = { ...NO_CHANGE, ...parts, by: caller.subject ?? "" };
     const what = validateAccessChange(change, this.#access);
     if (what !== null) return malformed(what);
@@ -66,11 +67,11 @@ export class RightRequests {
       { kind: "access", change },
       conditions,
     );
-    const outcome = result.kind === "fault" ? result.fault.code : "done";
+    const outcome = isFault(result) ? result.code : "done";
     if (outcome !== "not-leader")
       for (const line of describeAccessChange(change))
         this.#access.audit(caller, "access-changed", { change: line, outcome });
-    if (result.kind === "fault") return result;
+    if (isFault(result)) return result;
     await this.lease.catchUp();
     if (!conditions.mayForward || this.#node.raft()?.role === "leader") await this.lease.spread();
     return result;
@@ -79,11 +80,11 @@ export class RightRequests {
   async list(
     caller: Caller,
     { from, subjects }: ListAccessRequest = { subjects: [] },
-  ): Promise<ListAccessResponse | Faulted> {
+  ): Promise<ListAccessResponse | Fault> {
     const fault =
       this.#access.refusal(caller, LIST_RIGHTS) ??
       (await this.#node.freshen(caller, "linearizable"));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const view = this.lease.views?.committed;
     const {
       mode = "off",
@@ -97,7 +98,7 @@ export class RightRequests {
       weigh: (subject) => 1 + (bySubject.get(subject)?.length ?? 0),
       keepVisible: (subjects) => subjects,
     });
-    if ("code" in page) return { kind: "fault", fault: page };
+    if (isFault(page)) return page;
     return {
       mode,
       users: page.items.filter((subject) => users.has(subject)),
@@ -110,11 +111,11 @@ export class RightRequests {
   async explain(
     caller: Caller,
     request: ExplainAccessRequest,
-  ): Promise<ExplainAccessResponse | Faulted> {
+  ): Promise<ExplainAccessResponse | Fault> {
     const fault =
       this.#access.refusal(caller, LIST_RIGHTS) ??
       (await this.#node.freshen(caller, "linearizable"));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const { subject, operation, object, host } = request;
     const need = needOf(operation, object);
     if (typeof need === "string") return malformed(need);
@@ -131,7 +132,7 @@ export class RightRequests {
     if (this.#access.hasUser(subject) && !this.#access.fileUsers.has(subject))
       other.login = { user: subject, isFromLog: true, isRevoked: () => false };
     const answer = this.#access.explain(other, need);
-    return "code" in answer ? { kind: "fault", fault: answer } : answer;
+    return answer;
   }
 }
 
@@ -144,8 +145,4 @@ function selectSubjects(view: AccessView, subjects: readonly string[]): AccessCh
     credentials: names.flatMap((name) => view.credentialsOf(name)),
     rules: names.flatMap((name) => view.rulesOf(name)),
   };
-}
-
-function malformed(what: string): Faulted {
-  return { kind: "fault", fault: { code: "malformed", what } };
 }

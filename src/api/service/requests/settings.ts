@@ -1,5 +1,6 @@
 // Requests that read and change the settings of the cluster.
 
+import type { Fault } from "../../../core/base/faults.ts";
 import {
   CLUSTER_SETTING_NAMES,
   CLUSTER_SETTINGS,
@@ -10,7 +11,7 @@ import type { Setting } from "../../proto/generated/messages.ts";
 import { type Access, clusterNeed, DESCRIBE } from "../access.ts";
 import type { MessageLimits } from "../appends/message-limits.ts";
 import type { Caller } from "../caller.ts";
-import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requests.ts";
+import type { AppendConditions, Done, NodeRequests } from "../node-requests.ts";
 
 export class SettingRequests {
   readonly #node: NodeRequests;
@@ -28,10 +29,10 @@ export class SettingRequests {
     return this.#node.status()?.settings ?? {};
   }
 
-  async list(caller: Caller): Promise<{ settings: Setting[] } | Faulted> {
+  async list(caller: Caller): Promise<{ settings: Setting[] } | Fault> {
     const fault =
       this.#access.refusal(caller, DESCRIBE) ?? (await this.#node.freshen(caller, "linearizable"));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const { known } = this;
     const settings = CLUSTER_SETTING_NAMES.map((name) => {
       const value = known[name] ?? null;
@@ -45,12 +46,11 @@ export class SettingRequests {
     caller: Caller,
     given: Readonly<Record<string, unknown>>,
     conditions: AppendConditions = {},
-  ): Promise<Done | Faulted> {
+  ): Promise<Done | Fault> {
     const fault = this.#access.refusal(caller, clusterNeed("alter-configs"));
-    if (fault !== null) return { kind: "fault", fault };
+    if (fault !== null) return fault;
     const changes = parseSettings(given);
-    if (typeof changes === "string")
-      return { kind: "fault", fault: { code: "malformed", what: changes } };
+    if (typeof changes === "string") return { code: "malformed", what: changes };
     if (Object.keys(changes).length === 0) return { kind: "done" };
     const done = await this.#node.change(caller, { kind: "settings", changes }, conditions);
     this.#limits.refresh();

@@ -1,7 +1,7 @@
 // Requests about transactions: those of Cairn's clients, and those of operators. A transaction's
 // records take the way of all appends.
 
-import type { Fault } from "../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { KAFKA_PRODUCER_MIN } from "../../../core/entries/record-batch.ts";
 import {
   type ProducerChange,
@@ -25,11 +25,11 @@ import {
   WHOLE_LOG,
 } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import { type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+import type { NodeRequests } from "../node-requests.ts";
 import type { GroupRequests } from "./groups.ts";
 import { takePage } from "./pages.ts";
 
-type Changed = Promise<SessionResponse | Faulted>;
+type Changed = Promise<SessionResponse | Fault>;
 
 export class TransactionRequests {
   readonly #node: NodeRequests;
@@ -45,32 +45,32 @@ export class TransactionRequests {
   async open(caller: Caller, request: OpenSessionRequest): Changed {
     const { transactionId: id, producerId: newProducerId, timeoutMs } = request;
     const fault = this.#access.refusal(caller, transactionNeed(id));
-    if (fault !== null) return refused(fault);
+    if (fault !== null) return fault;
     if (newProducerId === 0 || newProducerId >= KAFKA_PRODUCER_MIN)
-      return refused({ code: "malformed", what: "producer_id: expected 1 to 2^48-1" });
+      return { code: "malformed", what: "producer_id: expected 1 to 2^48-1" };
     return this.#change(caller, { kind: "init", id, by: null, timeoutMs, newProducerId });
   }
 
   async end(caller: Caller, request: EndTransactionRequest): Changed {
     const { transactionId: id, offsets } = request;
     const fault = this.#access.refusal(caller, transactionNeed(id));
-    if (fault !== null) return refused(fault);
+    if (fault !== null) return fault;
     if (!request.commit) return this.#change(caller, endOf(id, request, "abort"));
     const commit = offsets && (await this.#groups.checkedCommit(caller, offsets));
-    if (commit !== null && "code" in commit) return refused(commit);
+    if (isFault(commit)) return commit;
     const commits = commit === null ? [] : [commit];
     return this.#change(caller, { ...endOf(id, request, "commit"), commits });
   }
 
-  async list(caller: Caller, from?: string): Promise<ListTransactionsResponse | Faulted> {
+  async list(caller: Caller, from?: string): Promise<ListTransactionsResponse | Fault> {
     const open = await this.#readOpen(caller, null);
-    if ("code" in open) return refused(open);
+    if (isFault(open)) return open;
     const page = await takePage<TransactionInfo, OpenTransaction>(open, from, {
       getName: ({ id }) => id,
       weigh: ({ partitions }) => 1 + partitions.length,
       keepVisible: (some) => this.#access.keepAllowed(caller, this.#node.slices, some, showOpen),
     });
-    if ("code" in page) return refused(page);
+    if (isFault(page)) return page;
     return { transactions: page.items.sort((a, b) => a.startedMs - b.startedMs), next: page.next };
   }
 
@@ -78,12 +78,12 @@ export class TransactionRequests {
   async abort(caller: Caller, id: string, serial?: number): Changed {
     const found =
       this.#access.refusal(caller, clusterNeed("alter")) ?? (await this.#readOpen(caller, [id]));
-    if ("code" in found) return refused(found);
+    if (isFault(found)) return found;
     const [open] = found;
     if (open !== undefined)
       return this.#change(caller, endOf(id, open, "abort"), { begunAt: serial ?? open.index });
-    if (serial !== undefined) return refused(TRANSACTION_ENDED);
-    return refused({ code: "transaction-state", what: "no transaction with this id is open" });
+    if (serial !== undefined) return TRANSACTION_ENDED;
+    return { code: "transaction-state", what: "no transaction with this id is open" };
   }
 
   async #readOpen(
@@ -93,16 +93,15 @@ export class TransactionRequests {
     const fault = await this.#node.freshen(caller, "linearizable");
     if (fault !== null) return fault;
     const answer = await this.#node.ask(caller, { kind: "read-transactions", ids, isOpen: true });
-    return answer.kind === "transactions" ? answer.transactions : faultOf(answer);
+    return isFault(answer) ? answer : answer.transactions;
   }
 
-  async #change(
+  #change(
     caller: Caller,
     change: ProducerChange,
     only?: Pick<TransactionCondition, "begunAt">,
   ): Changed {
-    const result = await this.#node.transact(caller, change, true, only);
-    return "code" in result ? refused(result) : result;
+    return this.#node.transact(caller, change, true, only);
   }
 }
 
@@ -126,8 +125,4 @@ function showOpen(
 function endOf(id: string, { producerId, epoch }: SessionResponse, outcome: "commit" | "abort") {
   const by = { producerId, epoch };
   return { kind: "end", id, by, outcome, raisesEpoch: true, commits: [] } as const;
-}
-
-function refused(fault: Fault): Faulted {
-  return { kind: "fault", fault };
 }

@@ -5,6 +5,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/encoding/bytes.ts";
+import { isFault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
 import type { LogPoint } from "../../entries/entry.ts";
 import type { Sees } from "../context.ts";
@@ -108,7 +109,7 @@ export class Reception {
       answer = { code: "disk-full" };
     }
     const { readId } = event;
-    if (answer !== null && "code" in answer)
+    if (answer !== null && isFault(answer))
       reports.next.bases.push({ kind: "failed", readId, fault: answer });
     else reports.next.bases.push({ kind: "frames", readId, wanted: answer });
   }

@@ -3,7 +3,7 @@
 // lacks. This is also the one place that decides which entries are open or aborted for a reader.
 
 import { assert } from "../../base/assert.ts";
-import type { Fault } from "../../base/faults.ts";
+import { type Fault, isFault } from "../../base/faults.ts";
 import {
   DEFAULT_PARTITION,
   type Instant,
@@ -73,7 +73,7 @@ export class PartitionScan {
     this.id = part.partition;
     if (this.id !== undefined) return;
     const found = source.state.topics.committedPartition(part.topic);
-    if (!("fault" in found)) this.id = found.id;
+    if (!isFault(found)) this.id = found.id;
   }
 
   /** As of the last `look`. */
@@ -90,10 +90,10 @@ export class PartitionScan {
   find(): FoundPartition | Fault {
     const { topic } = this.part;
     const found = this.#source.state.topics.committedPartition(topic);
-    if (!("fault" in found) && found.id === this.id) return found;
+    if (!isFault(found) && found.id === this.id) return found;
     // Another topic may have the name by now.
     if (this.id !== undefined) return { code: "topic-deleted", topic: topic.name };
-    return "fault" in found ? found.fault : { code: "unknown-topic", topic: topic.name };
+    return isFault(found) ? found : { code: "unknown-topic", topic: topic.name };
   }
 
   /** What the bounds of the partition and the cached objects show without the log. */
@@ -155,7 +155,7 @@ export class PartitionScan {
     if (answer === "loading") this.#blockState = "held";
     if (answer === "deferred") this.#blockState = "deferred";
     if (typeof answer === "string") return "wait";
-    if (typeof answer === "object" && "code" in answer) return answer;
+    if (typeof answer === "object" && isFault(answer)) return answer;
     const next = typeof answer === "number" ? answer : recordsOf(answer.entries[0] as Entry).offset;
     if (typeof answer === "object" && next < localStart) {
       this.#from = from;
@@ -213,7 +213,7 @@ export class PartitionScan {
   /** `readTo` is where the committed records ended when the read began. */
   #resultOf(read: LogRead<FetchedBatch>, readTo: Offset): ScanResult {
     const found = this.find();
-    if ("code" in found) return found;
+    if (isFault(found)) return found;
     // The records may have been offloaded during the read, and their aborted ranges forgotten.
     if (this.#offloadedFrom(found) !== null) return "read";
     if (read.kind === "failed") return this.#failed(read.fault, found);
@@ -344,7 +344,7 @@ export class PartitionScan {
 
 /** Joins the entries that came from memory or from an object. The log joins those from its files. */
 function joined(result: ScanResult, format: JoinFormat | undefined): ScanResult {
-  if (format === undefined || typeof result === "string" || "code" in result) return result;
+  if (format === undefined || typeof result === "string" || isFault(result)) return result;
   const entries = joinEntries(result.entries, format);
   return entries === result.entries ? result : { ...result, entries };
 }

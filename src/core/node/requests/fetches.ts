@@ -6,7 +6,7 @@
 // room for. Those are read side by side, in waves that double, which the disk takes with one trip each.
 
 import { assert, assertAtMost, assertOnlyLive } from "../../base/assert.ts";
-import type { Fault } from "../../base/faults.ts";
+import { type Fault, isFault } from "../../base/faults.ts";
 import {
   after,
   type Instant,
@@ -245,7 +245,7 @@ export class Fetches {
       if (isFull && request.isKept === true) break;
       const found = slot.scan.find();
       const result = this.#look(now, slot, found, "cached");
-      if ("code" in found || result !== "read") this.#settle(slot, result);
+      if (isFault(found) || result !== "read") this.#settle(slot, result);
       else if (isFull) {
         const { startOffset, endOffset } = found;
         this.#settle(slot, { entries: [], startOffset, endOffset });
@@ -281,7 +281,7 @@ export class Fetches {
   }
 
   #look(now: Instant, slot: Slot, found: FoundPartition | Fault, demand: Demand): ScanResult {
-    if ("code" in found) return found;
+    if (isFault(found)) return found;
     const { fetch, nth, scan } = slot;
     const result = scan.look(now, found, this.#objects, demand);
     if (scan.blockState === "held") fetch.holding.add(nth);
@@ -340,7 +340,7 @@ export class Fetches {
       const id = scan.id as PartitionId;
       this.#waiting.set(id, (this.#waiting.get(id) ?? new Set()).add(slot));
     } else {
-      if ("code" in result) fetch.holding.delete(nth);
+      if (isFault(result)) fetch.holding.delete(nth);
       fetch.deferred.delete(slot);
       fetch.slots[nth] = null;
       fetch.results.push({ nth, result });

@@ -1,6 +1,7 @@
 // What clients and metrics read about consumer groups, topics and partitions. Any member answers, from
 // its committed state.
 
+import { isFault } from "../../base/faults.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { firstByName } from "../../base/names.ts";
 import type { Writable } from "../../base/writable.ts";
@@ -115,7 +116,7 @@ export function partitionsAnswer(
       return { ...place, ...topics.infoOf(named) };
     }
     const found = topics.committedPartition(named);
-    if ("fault" in found) return found.fault;
+    if (isFault(found)) return found;
     return { topic: named.name, partition: found.ordinal, ...topics.infoOf(found.id) };
   });
   return { kind: "partitions", requestId: request.requestId, partitions };

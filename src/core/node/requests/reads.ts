@@ -3,7 +3,7 @@
 // leader until then. Without one, only the leader accepts the request.
 
 import { assertOnlyLive } from "../../base/assert.ts";
-import type { Fault } from "../../base/faults.ts";
+import { type Fault, isFault } from "../../base/faults.ts";
 import {
   after,
   earlier,
@@ -94,7 +94,7 @@ export class Reads implements Duty {
 
   #answerFor(requestId: RequestId, topic: TopicPlace): void {
     const found = this.#replica.state.topics.committedPartition(topic);
-    if ("fault" in found) this.#refuse(requestId, found.fault);
+    if (isFault(found)) this.#refuse(requestId, found);
     else this.#output.answer({ kind: "tail", requestId, endOffset: found.endOffset });
   }
 

@@ -19,7 +19,7 @@
 import { assert } from "../../base/assert.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
-import type { Fault } from "../../base/faults.ts";
+import { type Fault, malformed } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { DEFAULT_PARTITION, type LogIndex, type PartitionId, type WallMs } from "../../base/ids.ts";
 import type { EntryHead, PartitionSpan } from "../../entries/entry.ts";
@@ -470,10 +470,6 @@ function fenced(id: string, by: ProducerEpoch, holder: Producer | null): Fault {
 
 function wrongState(what: string): Fault {
   return { code: "transaction-state", what };
-}
-
-function malformed(what: string): Fault {
-  return { code: "malformed", what };
 }
 
 function overloaded(what: string): Fault {

@@ -329,7 +329,7 @@ test("users and rules are listed in pages of whole subjects, or for some subject
   const rights = new RightRequests(node, access, lease);
   const list = async (from: string, subjects: string[] = []) => {
     const page = await rights.list(overTls("root"), { from, subjects });
-    return "rules" in page ? page : expect.unreachable(page.fault.code);
+    return "rules" in page ? page : expect.unreachable(page.code);
   };
   const pages = [await list("")];
   while (pages.at(-1)?.next) pages.push(await list(pages.at(-1)?.next as string));

@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import { findBrokenBound, findDifference } from "../../../../sim/checks/answers/joined-batches.ts";
 import { SIM_PACKING } from "../../../../sim/clients/sim-packing.ts";
 import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
-import { Malformed } from "../../../../src/api/proto/fields.ts";
 import { batchesOf } from "../../../../src/api/service/reads/records.ts";
 import { correctedPack } from "../../../../src/backup/offline/salvage/pack-repair.ts";
 import { addRecords, type LogRecord } from "../../../../src/client/reads/reader.ts";
@@ -195,7 +194,7 @@ describe("a ready batch", () => {
     const [batch] = withoutPauses(batchesOf([stored], SIM_PACKING, Infinity)) as [ReadBatch];
     for (let length = 0; length < batch.body.length; length++) {
       const cut = { ...batch, body: batch.body.subarray(0, length) };
-      expect(addRecords([], cut, 0, null, 0)).toBeInstanceOf(Malformed);
+      expect(addRecords([], cut, 0, null, 0)).toMatchObject({ code: "malformed" });
     }
   });
 

@@ -67,7 +67,7 @@ beforeEach(() => {
         isKept: () => true,
         committedPartition: ({ name }: { name: string }) => {
           const found = topics.get(name);
-          if (found === undefined) return { fault: unknown(name), dependsOn: 0 as LogIndex };
+          if (found === undefined) return unknown(name);
           return { ...found, localStart: found.startOffset, stableOffset: found.endOffset };
         },
       },

@@ -45,9 +45,8 @@ function asked(within?: number, topic?: TopicPlace): Reads {
   raft = new Asked();
   output = new OutputDraft();
   const committedPartition = ({ name }: TopicPlace) =>
-    ({ orders: PARTITION, default: { endOffset: end } })[name] ?? {
-      fault: { code: "unknown-topic", topic: name } as Fault,
-    };
+    ({ orders: PARTITION, default: { endOffset: end } })[name] ??
+    ({ code: "unknown-topic", topic: name } as Fault);
   const state = { topics: { committedPartition } } as unknown as State;
   const replica = { findReadIndex: raft.findReadIndex, self, state };
   const reads = new Reads(replica, output, () => NOT_LEADER);

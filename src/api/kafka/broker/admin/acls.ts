@@ -1,6 +1,7 @@
 // Kafka's APIs for the access rules in the log. Until those are enabled, they answer as Kafka does
 // without an authorizer: MirrorMaker then copies no rules of another cluster.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import type { Steps } from "../../../../core/base/steps.ts";
 import {
   type AccessChange,
@@ -69,11 +70,10 @@ export async function changeRights(
   change: Partial<AccessChange>,
 ): Promise<Result> {
   const answer = await service.rights.change(caller, change, { mayForward: true });
-  if (answer.kind !== "fault") return OK;
-  const { fault } = answer;
-  return fault.code === "change-refused"
-    ? refused(ERROR.policyViolation, fault.what)
-    : resultOf("admin", fault);
+  if (!isFault(answer)) return OK;
+  return answer.code === "change-refused"
+    ? refused(ERROR.policyViolation, answer.what)
+    : resultOf("admin", answer);
 }
 
 /** The result of each rule. A request that fails halfway leaves no more allowed than before or after it. */

@@ -1,6 +1,7 @@
 // The configuration of brokers. The settings of the cluster that have a name in Kafka can be changed,
 // always for all brokers. The other names are read-only, and are those that tools look for.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import {
   CLUSTER_SETTING_NAMES,
   CLUSTER_SETTINGS,
@@ -11,7 +12,7 @@ import { UNLIMITED } from "../../../../core/entries/topics.ts";
 import { clusterNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { brokerIdsOf, type Cluster } from "../cluster.ts";
-import { OK, type Result, refused, resultOf } from "../errors.ts";
+import { type KafkaFault, OK, type Result, refused, resultOf } from "../errors.ts";
 import type { Call } from "../handler.ts";
 import { type ConfigValues, type Defaults, type Described, SOURCE, TYPE } from "./topic-configs.ts";
 
@@ -67,12 +68,16 @@ export function defaultsOf(call: Call, isOffloading = false): Defaults {
 }
 
 /** The empty id stands for all brokers. */
-function refusalOfId(id: string, { replicas }: Cluster): Result | null {
+function refusalOfId(id: string, { replicas }: Cluster): KafkaFault | null {
   const isKnown = id === "" || replicas.some((known) => `${known}` === id);
   return isKnown ? null : refused(ERROR.invalidRequest, `no broker has the id ${id}`);
 }
 
-export function brokerConfigsOf(id: string, cluster: Cluster, call: Call): Described[] | Result {
+export function brokerConfigsOf(
+  id: string,
+  cluster: Cluster,
+  call: Call,
+): Described[] | KafkaFault {
   const settings = [...BY_KAFKA_NAME].map(([name, own]) => ({ name, ...settingOf(own, call) }));
   if (id === "") return settings.filter(({ configSource }) => configSource === SOURCE.cluster);
   const fixed = readOnly([
@@ -137,5 +142,5 @@ export async function alterBroker(
   const denied = call.service.access.refusalOfAct(call.caller, clusterNeed("alter-configs"));
   if (denied !== null) return resultOf("admin", denied);
   const answer = await call.service.settings.change(call.caller, changes, { mayForward: true });
-  return answer.kind === "fault" ? resultOf("admin", answer.fault) : OK;
+  return isFault(answer) ? resultOf("admin", answer) : OK;
 }

@@ -1,6 +1,7 @@
 // DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. topic-configs.ts and broker-configs.ts
 // have the names and their meaning.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import { newSettingsIn } from "../../../../core/entries/cluster-settings.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -11,7 +12,7 @@ import {
   IncrementalAlterConfigs,
 } from "../../protocol/topic-apis.ts";
 import type { Catalogue } from "../cluster.ts";
-import { type Result, refused } from "../errors.ts";
+import { type KafkaFault, type Result, refused } from "../errors.ts";
 import type { Call, Handler, Reply } from "../handler.ts";
 import { type Denial, denialOfCluster, denialOfTopic, forEach } from "../rights.ts";
 import { alterBroker, brokerConfigsOf, defaultsOf, groupConfigsOf } from "./broker-configs.ts";
@@ -103,10 +104,10 @@ async function describeConfigs(
   const describe = ({
     resourceType,
     resourceName: name,
-  }: Resource): (() => Described[]) | Result => {
+  }: Resource): (() => Described[]) | KafkaFault => {
     if (resourceType === BROKER) {
       const configs = brokerConfigsOf(name, known.cluster, call);
-      return Array.isArray(configs) ? () => configs : configs;
+      return isFault(configs) ? configs : () => configs;
     }
     if (resourceType === GROUP) return () => groupConfigsOf(call);
     if (resourceType !== TOPIC)
@@ -156,15 +157,15 @@ async function alterConfigs(
     ({ resourceType, resourceName: name, configs }) => {
       if (resourceType === BROKER) {
         const values = valuesAfter(configs, TOPIC_SETTINGS);
-        if ("errorCode" in values) return values;
+        if (isFault(values)) return values;
         return alterBroker(name, values, known.cluster, call, validateOnly);
       }
       if (resourceType !== TOPIC)
         return refused(ERROR.invalidRequest, "only topics and brokers can be configured");
       const topic = topicToChange(name, known);
-      if ("errorCode" in topic) return topic;
+      if (isFault(topic)) return topic;
       const values = valuesAfter(configs, topic.settings);
-      if ("errorCode" in values) return values;
+      if (isFault(values)) return values;
       const settings = settingsOf(
         [...resets, ...values],
         newSettingsIn(call.service.settings.known),
@@ -184,7 +185,7 @@ async function alterConfigs(
 function valuesAfter(
   operations: Alteration["configs"],
   settings: TopicSettings,
-): ConfigValues | Result {
+): ConfigValues | KafkaFault {
   const values = new Map<string, string | null>();
   for (const { name, value, configOperation: operation } of operations) {
     const config = TOPIC_CONFIGS.get(name);

@@ -2,6 +2,7 @@
 // partition in its one directory, and one member leads them all. So only a request for what is
 // already the case can succeed.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import {
   AlterPartitionReassignments,
@@ -97,7 +98,7 @@ async function describeLogDirs(
   const visible = await slices.filter(known.topics.values(), ({ name }) => maySee(call, name));
   const sized = visible.length === 0 ? [] : await service.topics.withSizes(caller, visible);
   // Clients retry after no error code of this API.
-  if ("code" in sized) return NO_TOPICS;
+  if (isFault(sized)) return NO_TOPICS;
   const described = await slices.map(sized, ({ name, partitions }) => ({
     name,
     partitions: partitions

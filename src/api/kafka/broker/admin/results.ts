@@ -1,6 +1,6 @@
 // What administrative requests share: they act on current topics, and have a result for each.
 
-import { type Fault, unfinishedTopic } from "../../../../core/base/faults.ts";
+import { type Fault, isFault, unfinishedTopic } from "../../../../core/base/faults.ts";
 import {
   type TopicChange,
   type TopicInfo,
@@ -10,7 +10,7 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import type { Api, RequestOf } from "../../protocol/schema.ts";
 import { isReserved } from "../built-in-topics.ts";
 import { type Catalogue, currentTopics } from "../cluster.ts";
-import { OK, type Result, refused, resultOf } from "../errors.ts";
+import { type KafkaFault, OK, type Result, refused, resultOf } from "../errors.ts";
 import {
   type Call,
   Disconnect,
@@ -25,7 +25,7 @@ const CHANGES_AT_ONCE = 100;
 /** Also limits the changes in progress by their partitions, because the node applies them without yielding. */
 const PARTITIONS_AT_ONCE = 10_000;
 
-export const REPEATED: Result = refused(ERROR.invalidRequest, "the request names it twice");
+export const REPEATED: KafkaFault = refused(ERROR.invalidRequest, "the request names it twice");
 const RESERVED = refused(
   ERROR.invalidTopic,
   "Kafka uses this name for state that Cairn keeps in no topic",
@@ -47,23 +47,23 @@ export function serveWithTopics<Of extends Api>(
   });
 }
 
-export function resultOfChange(fault: Fault): Result {
+export function resultOfChange(fault: Fault): KafkaFault {
   const result = resultOf("admin", fault);
   // Programs take `topicAlreadyExists` as success, but a name in another case is another topic.
   const collides = fault.code === "topic-exists" && fault.existing !== fault.topic;
   return collides ? { ...result, errorCode: ERROR.invalidTopic } : result;
 }
 
-export function unknownTopic(topic: string): Result {
+export function unknownTopic(topic: string): KafkaFault {
   return resultOfChange({ code: "unknown-topic", topic });
 }
 
-export function refusalOfName(name: string): Result | null {
+export function refusalOfName(name: string): KafkaFault | null {
   const what = validateTopicName(name);
   return what === null ? null : refused(ERROR.invalidTopic, what);
 }
 
-export function topicToChange(name: string, known: Catalogue): TopicInfo | Result {
+export function topicToChange(name: string, known: Catalogue): TopicInfo | KafkaFault {
   if (known.unfinished.has(name)) return resultOfChange(unfinishedTopic(name));
   return known.topics.get(name) ?? unknownTopic(name);
 }
@@ -76,7 +76,7 @@ export async function changeTopic(
   if (change.kind === "create" && isReserved(change.name)) return RESERVED;
   if (validateOnly) return OK;
   const answer = await service.topics.change(caller, change, { mayForward: true });
-  return answer.kind === "fault" ? resultOfChange(answer.fault) : OK;
+  return isFault(answer) ? resultOfChange(answer) : OK;
 }
 
 /** One result for each name. An item whose name is repeated is refused. */

@@ -1,6 +1,7 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Every member stores every partition, so
 // replication factors and assignments are accepted and have no effect.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import { newSettingsIn, withStandards } from "../../../../core/entries/cluster-settings.ts";
 import { offloadOf } from "../../../../core/entries/offload-settings.ts";
 import {
@@ -19,7 +20,7 @@ import {
   topicIdOf,
   topicsById,
 } from "../cluster.ts";
-import { type Result, refused } from "../errors.ts";
+import { type KafkaFault, type Result, refused } from "../errors.ts";
 import { type Call, Disconnect, type Handler, type Reply } from "../handler.ts";
 import { denialOfTopic, forEach, forTopicsFound } from "../rights.ts";
 import { defaultsOf } from "./broker-configs.ts";
@@ -111,7 +112,7 @@ async function createTopics(
       : settingsOf(topic.configs, standard);
     if (typeof given === "string") return refused(ERROR.invalidConfig, given);
     const partitions = partitionsOf(topic, cluster);
-    if (typeof partitions !== "number") return partitions;
+    if (isFault(partitions)) return partitions;
     const settings = { ...standard, ...given };
     const result = await changeSettings(
       { kind: "create", name, partitions, settings, isCaseSensitive: true },
@@ -146,7 +147,7 @@ async function createTopics(
 function partitionsOf(
   { numPartitions, replicationFactor, assignments }: NewTopic,
   cluster: Cluster,
-): number | Result {
+): number | KafkaFault {
   if (assignments.length > 0) {
     if (numPartitions !== -1 || replicationFactor !== -1) {
       return refused(
@@ -181,7 +182,7 @@ async function createPartitions(
 ): Promise<Reply<typeof CreatePartitions>> {
   const grow = async ({ name, count, assignments }: (typeof topics)[number]): Promise<Result> => {
     const topic = topicToChange(name, known);
-    if ("errorCode" in topic) return topic;
+    if (isFault(topic)) return topic;
     const before = topic.partitions.length;
     if (count <= before)
       return refused(ERROR.invalidPartitions, `the topic already has ${before} partitions`);
@@ -221,7 +222,7 @@ async function deleteTopics(
         known.unfinished.get(name) ??
         topicToChange(name, known);
       // The message would reveal the name that belongs to an id.
-      if ("errorCode" in topic) return given === null ? { ...topic, errorMessage: null } : topic;
+      if (isFault(topic)) return given === null ? { ...topic, errorMessage: null } : topic;
       const only = given === null && { id: topic.id };
       const result = await changeTopic({ kind: "delete", name, ...only }, call);
       if (only && result.errorCode === ERROR.unknownTopicOrPartition) return UNKNOWN_ID;

@@ -1,6 +1,7 @@
 // DescribeGroups, ListGroups and DeleteGroups. Groups of Cairn's own client appear as classic groups
 // of consumers, so that Kafka's tools show their members and lag.
 
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import { decodeTopicLists, encodeTopicLists } from "../../../../core/entries/consumer-protocol.ts";
 import { CONSUMER_TYPE } from "../../../../core/entries/groups.ts";
 import type { GroupDescription } from "../../../../core/groups/group-requests.ts";
@@ -80,8 +81,8 @@ async function describe(
   const { slices } = call.service;
   const named = await slices.unique(request.groups);
   const groups = await slices.mapInOrder(named, async (groupId): Promise<Described> => {
-    const page = elsewhere || (await readGroups(call, storedNameOf(groupId)));
-    if (typeof page === "number") return { groupId, errorCode: page };
+    const page = elsewhere ?? (await readGroups(call, storedNameOf(groupId)));
+    if (isFault(page)) return { groupId, errorCode: codeOf(page) };
     if (page.groups.length === 0 && !page.live?.has(groupId) && call.version >= NOT_FOUND_SINCE)
       return {
         groupId,
@@ -149,15 +150,15 @@ function bytesOf(member: GroupInfo["members"][number] | undefined): {
 async function list(
   { statesFilter, typesFilter }: RequestOf<typeof ListGroups>,
   call: Call,
-): Promise<ResponseOf<typeof ListGroups> | number> {
+): Promise<ResponseOf<typeof ListGroups> | Fault> {
   const [hasState, hasType] = [
     await matchAny(statesFilter, call),
     await matchAny(typesFilter, call),
   ];
   const groups: Item<ResponseOf<typeof ListGroups>["groups"]>[] = [];
   for (let from: string | undefined = ""; from !== undefined;) {
-    const page: GroupPage | number = await readGroups(call, { from });
-    if (typeof page === "number") return page;
+    const page: GroupPage | Fault = await readGroups(call, { from });
+    if (isFault(page)) return page;
     for (const { name, type } of page.groups) {
       const standing = standingOf(page.live?.get(name));
       if (hasState(standing.groupState) && hasType(standing.groupType))
@@ -193,7 +194,7 @@ async function deleteGroups(
   const { slices } = call.service;
   const results = await slices.mapInOrder(await slices.unique(groupsNames), async (groupId) => {
     const result = await call.service.groups.delete(call.caller, storedNameOf(groupId));
-    return { groupId, errorCode: result.kind === "fault" ? codeOf(result.fault) : ERROR.none };
+    return { groupId, errorCode: isFault(result) ? codeOf(result) : ERROR.none };
   });
   return { results };
 }

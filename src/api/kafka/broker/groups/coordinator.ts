@@ -1,9 +1,8 @@
 // Raft's leader coordinates all groups and transactions. FindCoordinator names it, and their other
 // handlers share the checks and reads of this file.
 
-import type { Fault } from "../../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import type { Answer, TransactionInfo } from "../../../../core/ports/client-requests.ts";
-import { faultOf } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { FindCoordinator } from "../../protocol/group-apis.ts";
 import { currentCluster } from "../cluster.ts";
@@ -59,35 +58,34 @@ export function isRetried(errorCode: number): boolean {
  */
 export async function listAtLeader<Response>(
   call: Call,
-  list: () => Promise<Response | number>,
+  list: () => Promise<Response | Fault>,
 ): Promise<Response | { errorCode: number }> {
   const notYet = { errorCode: ERROR.coordinatorLoadInProgress };
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect || cluster.leader === null) return notYet;
   if (call.service.status()?.role !== "leader") return { errorCode: ERROR.none };
   const listed = await list();
-  return typeof listed === "number" ? notYet : listed;
+  return isFault(listed) ? notYet : listed;
 }
 
-/** 0 if this member leads. A new leader first waits until it knows its groups. */
-export async function refusalHere({ service, caller }: Call): Promise<number> {
-  return codeOf(await service.groups.confirmLeader(caller));
+/** Null if this member leads. A new leader first waits until it knows its groups. */
+export function refusalHere({ service, caller }: Call): Promise<Fault | null> {
+  return service.groups.confirmLeader(caller);
 }
 
 /**
- * Reads one group or a page of all groups, or returns an error code. It checks no rights, and does
+ * Reads one group or a page of all groups. It checks no rights, and does
  * not confirm leadership with a quorum. Offsets are included for the topics in `offsetsIn`, or for
  * all if that is null.
  */
-export async function readGroups(
+export function readGroups(
   { service, caller }: Call,
   which: string | { readonly from: string },
   offsetsIn: readonly string[] | null = [],
-): Promise<GroupPage | number> {
+): Promise<GroupPage | Fault> {
   const groups = typeof which === "string" ? { names: [which] } : { names: null, ...which };
   const wanted = offsetsIn === null ? groups : { ...groups, offsetsIn };
-  const answer = await service.node.ask(caller, { kind: "read-groups", isLive: true, ...wanted });
-  return answer.kind === "groups" ? answer : codeOf(faultOf(answer));
+  return service.node.ask(caller, { kind: "read-groups", isLive: true, ...wanted });
 }
 
 /** Asks the node for its transactions. */
@@ -98,9 +96,9 @@ export async function readTransactions(
     readonly isOpen?: boolean;
     readonly group?: string;
   },
-): Promise<readonly TransactionInfo[] | number> {
+): Promise<readonly TransactionInfo[] | Fault> {
   const answer = await service.node.ask(caller, { kind: "read-transactions", ...which });
-  return answer.kind === "transactions" ? answer.transactions : codeOf(faultOf(answer));
+  return isFault(answer) ? answer : answer.transactions;
 }
 
 const [GROUP, TRANSACTION] = [0, 1];

@@ -1,13 +1,14 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. src/core/groups/member-assigned.ts decides about them.
 
 import { freeze } from "../../../../core/base/encoding/bytes.ts";
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import {
   SESSION_MS_MAX,
   SESSION_MS_MIN,
   validateGroupName,
 } from "../../../../core/entries/groups.ts";
 import type { GroupAnswer, GroupRequest } from "../../../../core/groups/group-requests.ts";
-import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
+import { NO_TIMEOUT } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Heartbeat, JoinGroup, LeaveGroup, SyncGroup } from "../../protocol/group-apis.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/schema.ts";
@@ -37,18 +38,16 @@ export const MEMBERSHIP_HANDLERS: readonly Handler[] = [
 
 type AnswerOf<Kind> = Extract<GroupAnswer, { kind: Kind }>;
 
-/** The group's answer, or an error code. The group ends each wait by its own timeouts. */
-async function ask<Kind>(call: Call, request: GroupRequest): Promise<AnswerOf<Kind> | number> {
+/** Asks the group. The group ends each wait by its own timeouts. */
+async function ask<Kind>(call: Call, request: GroupRequest): Promise<AnswerOf<Kind> | Fault> {
   const refused = await refusalHere(call);
-  if (refused !== ERROR.none) return refused;
+  if (refused !== null) return refused;
   const answer = await call.service.node.ask(
     call.caller,
     { kind: "group-member", request },
     NO_TIMEOUT,
   );
-  return answer.kind === "group-member"
-    ? (answer.answer as AnswerOf<Kind>)
-    : codeOf(faultOf(answer));
+  return isFault(answer) ? answer : (answer.answer as AnswerOf<Kind>);
 }
 
 function senderOf(
@@ -70,21 +69,21 @@ async function join(
   call: Call,
 ): Promise<ResponseOf<typeof JoinGroup>> {
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocolType, protocols } = request;
-  const answer =
-    refusalOfTerms(request) ||
-    (await ask<"joined" | "id-required">(call, {
-      kind: "classic-join",
-      ...senderOf(request),
-      newMember: drawMemberId(request.groupInstanceId || call.clientId, call),
-      isIdRequired: call.version >= 4,
-      clientId: printable(call.clientId),
-      host: `/${call.clientHost}`,
-      sessionTimeoutMs,
-      rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
-      protocolType,
-      protocols: protocols.map(({ name, metadata }) => ({ name, metadata: freeze(metadata) })),
-    }));
-  if (typeof answer === "number") return notJoined(answer, request.memberId, call);
+  const errorCode = refusalOfTerms(request);
+  if (errorCode !== ERROR.none) return notJoined(errorCode, request.memberId, call);
+  const answer = await ask<"joined" | "id-required">(call, {
+    kind: "classic-join",
+    ...senderOf(request),
+    newMember: drawMemberId(request.groupInstanceId || call.clientId, call),
+    isIdRequired: call.version >= 4,
+    clientId: printable(call.clientId),
+    host: `/${call.clientHost}`,
+    sessionTimeoutMs,
+    rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
+    protocolType,
+    protocols: protocols.map(({ name, metadata }) => ({ name, metadata: freeze(metadata) })),
+  });
+  if (isFault(answer)) return notJoined(codeOf(answer), request.memberId, call);
   if (answer.kind === "id-required") return notJoined(ERROR.memberIdRequired, answer.member, call);
   const { generation, protocol, member, leader, formerLeader } = answer;
   const joined = {
@@ -141,7 +140,7 @@ async function sync(
     ...senderOf(request),
     ...terms,
   });
-  if (typeof answer === "number") return { errorCode: answer };
+  if (isFault(answer)) return { errorCode: codeOf(answer) };
   const { protocol, assignment } = answer;
   return { protocolType: protocol.type, protocolName: protocol.name, assignment };
 }
@@ -153,7 +152,7 @@ export async function heartbeat(request: RequestOf<typeof Heartbeat>, call: Call
     ...senderOf(request),
     generation: request.generationId,
   });
-  return typeof answer === "number" ? answer : ERROR.none;
+  return isFault(answer) ? codeOf(answer) : ERROR.none;
 }
 
 async function leave(
@@ -161,7 +160,7 @@ async function leave(
   call: Call,
 ): Promise<ResponseOf<typeof LeaveGroup>> {
   const { groupId, memberId } = request;
-  const errorCode = await refusalHere(call);
+  const errorCode = codeOf(await refusalHere(call));
   if (errorCode !== ERROR.none) return { errorCode };
   const named = call.version >= 3 ? request.members : [{ memberId, groupInstanceId: null }];
   const members = await call.service.slices.mapInOrder<
@@ -172,7 +171,7 @@ async function leave(
       kind: "leave",
       ...senderOf({ groupId, ...member }),
     });
-    return { ...member, errorCode: typeof answer === "number" ? answer : ERROR.none };
+    return { ...member, errorCode: isFault(answer) ? codeOf(answer) : ERROR.none };
   });
   const retried = members.find((member) => isRetried(member.errorCode));
   if (retried !== undefined) return { errorCode: retried.errorCode };

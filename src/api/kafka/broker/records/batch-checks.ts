@@ -2,21 +2,22 @@
 // long go to other threads, and the connection's later requests wait behind them, so batches reach
 // the node in the order in which they were sent.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import {
   type CheckedKafkaBatch,
   checkKafkaBatch,
   isCompressedBatch,
   KAFKA_PREFIX_BYTES,
-  type KafkaBatchRefusal,
+  type KafkaBatchFault,
 } from "../../../../core/entries/kafka-batch.ts";
 import type { Packing } from "../../../../core/ports/packing.ts";
 import type { LogService } from "../../../service/log-service.ts";
 
 /** What a check has found. It has no bytes, so it is cheap to pass between threads. */
-export type Verdict = Omit<CheckedKafkaBatch, "body"> | KafkaBatchRefusal;
+export type Verdict = Omit<CheckedKafkaBatch, "body"> | KafkaBatchFault;
 
 /** The batches that are checked already, by their bytes in the request. */
-export type CheckedBatches = ReadonlyMap<Uint8Array, CheckedKafkaBatch | KafkaBatchRefusal>;
+export type CheckedBatches = ReadonlyMap<Uint8Array, CheckedKafkaBatch | KafkaBatchFault>;
 
 export interface CheckJob {
   readonly batches: readonly Uint8Array[];
@@ -53,7 +54,7 @@ const WAITING_MAX = 8;
 
 /** A refused batch may have been decompressed up to the limit, but a short one cannot reach that. */
 export function unpackedBytesOf(verdict: Verdict, batch: Uint8Array, bytesMax: number): number {
-  return "refusal" in verdict ? Math.min(bytesMax, RATIO_MAX * batch.length) : verdict.rawLength;
+  return isFault(verdict) ? Math.min(bytesMax, RATIO_MAX * batch.length) : verdict.rawLength;
 }
 
 /** The verdicts of the first batches, or of all. */
@@ -169,7 +170,7 @@ function byBatch({ batches }: CheckJob, verdicts: readonly Verdict[]): CheckedBa
     verdicts.map((verdict, nth) => {
       const batch = batches[nth] as Uint8Array;
       const body = batch.subarray(KAFKA_PREFIX_BYTES);
-      return [batch, "refusal" in verdict ? verdict : { ...verdict, body }];
+      return [batch, isFault(verdict) ? verdict : { ...verdict, body }];
     }),
   );
 }

@@ -7,16 +7,14 @@
 // are read meanwhile. They are committed, so they stay right; the Fetch that takes them checks rights,
 // leadership and offsets as any other does.
 
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import { after, type Instant, millis, type RequestId } from "../../../../core/base/ids.ts";
 import { ENTRY_OBJECT_BYTES } from "../../../../core/entries/entry.ts";
 import type { FetchedBatch } from "../../../../core/entries/joining/joined-batch.ts";
-import type {
-  Answer,
-  FetchPart,
-  PartitionEntries,
-} from "../../../../core/ports/client-requests.ts";
+import type { FetchPart, PartitionEntries } from "../../../../core/ports/client-requests.ts";
 import type { Clock } from "../../../../core/ports/clock.ts";
 import type { Caller } from "../../../service/caller.ts";
+import type { AnswerTo } from "../../../service/in-flight.ts";
 import { sizeOf } from "../../../service/memory/charged-reads.ts";
 import { NO_TIMEOUT, type NodeRequests } from "../../../service/node-requests.ts";
 import { FetchSession, type SessionRoom } from "./fetch-session.ts";
@@ -111,7 +109,10 @@ export class ConnectionReads {
     return this.#waitParts[nth];
   }
 
-  async wait(caller: Caller, { parts, bytesMax }: Plan): Promise<Answer> {
+  async wait(
+    caller: Caller,
+    { parts, bytesMax }: Plan,
+  ): Promise<AnswerTo<"fetch-partitions"> | Fault> {
     const { node } = this.#context.service;
     const last = this.#waitId;
     const request = { kind: "fetch-partitions", parts, bytesMax, isKept: true } as const;
@@ -122,7 +123,7 @@ export class ConnectionReads {
       last === null ? request : { ...request, continues: last },
       NO_TIMEOUT,
     );
-    if (answer.kind === "fetched-partitions") this.#waitId = answer.requestId;
+    if (!isFault(answer)) this.#waitId = answer.requestId;
     // The request may not have reached the node.
     else if (last !== null) node.release(last);
     return answer;
@@ -160,12 +161,13 @@ function memoryOf(early: readonly ReadEarly[]): number {
 }
 
 /** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's room. */
-function earlyOf({ parts, bytesMax }: Plan, answer: Answer): ReadEarly[] {
-  if (answer.kind !== "fetched-partitions") return [];
+function earlyOf(
+  { parts, bytesMax }: Plan,
+  answer: AnswerTo<"fetch-partitions"> | Fault,
+): ReadEarly[] {
+  if (isFault(answer)) return [];
   const early = answer.parts.flatMap(({ nth, result }) =>
-    "code" in result || result.entries.length === 0
-      ? []
-      : { part: parts[nth] as FetchPart, result },
+    isFault(result) || result.entries.length === 0 ? [] : { part: parts[nth] as FetchPart, result },
   );
   return sizeOf(early, "kafka", 0).sentBytes > 2 * bytesMax + SLACK_BYTES ? [] : early;
 }

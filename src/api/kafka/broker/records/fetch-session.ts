@@ -9,6 +9,7 @@ import { TOPIC_NAME_MAX } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Fetch } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
+import { type KafkaFault, refused } from "../errors.ts";
 
 type Request = RequestOf<typeof Fetch>;
 type Response = ResponseOf<typeof Fetch>;
@@ -51,8 +52,8 @@ export class FetchSession {
     this.#room = room;
   }
 
-  /** The request with all partitions of the session, or an error code. */
-  *expand(request: Request, version: number, random: () => number): Steps<Request | number> {
+  /** The request with all partitions of the session. */
+  *expand(request: Request, version: number, random: () => number): Steps<Request | KafkaFault> {
     const { sessionId, sessionEpoch } = request;
     const isById = version >= BY_ID_SINCE;
     if (sessionEpoch <= 0) {
@@ -64,11 +65,11 @@ export class FetchSession {
       if (!(yield* this.#update(request)) || this.#partitions.size === 0) this.close();
       return request;
     }
-    if (this.#id === 0 || sessionId !== this.#id) return ERROR.fetchSessionIdNotFound;
-    if (sessionEpoch !== this.#epoch) return ERROR.invalidFetchSessionEpoch;
+    if (this.#id === 0 || sessionId !== this.#id) return refused(ERROR.fetchSessionIdNotFound);
+    if (sessionEpoch !== this.#epoch) return refused(ERROR.invalidFetchSessionEpoch);
     if (isById !== this.#isById || !(yield* this.#update(request))) {
       this.close();
-      return ERROR.fetchSessionIdNotFound;
+      return refused(ERROR.fetchSessionIdNotFound);
     }
     this.#epoch = (this.#epoch % EPOCH_MAX) + 1;
     if (this.#partitions.size === 0) this.close();

@@ -3,7 +3,7 @@
 // partitions, even in a fetch session (fetch-session.ts). Under read_committed, aborted batches are
 // left out, so that no bug of a client can show one.
 
-import type { Fault } from "../../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import type { Offset, PartitionId } from "../../../../core/base/ids.ts";
 import type { Steps } from "../../../../core/base/steps.ts";
 import { abortedRangeIn } from "../../../../core/entries/abort-list.ts";
@@ -22,20 +22,16 @@ import {
 } from "../../../../core/entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
 import { encodeMarker, isGapMarker } from "../../../../core/entries/transaction-marker.ts";
-import type {
-  Answer,
-  FetchPart,
-  PartitionEntries,
-} from "../../../../core/ports/client-requests.ts";
+import type { FetchPart, PartitionEntries } from "../../../../core/ports/client-requests.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { Caller } from "../../../service/caller.ts";
+import type { AnswerTo } from "../../../service/in-flight.ts";
 import { NO_MEMORY, sizeOf } from "../../../service/memory/charged-reads.ts";
-import { faultOf } from "../../../service/node-requests.ts";
 import type { Slices } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
-import { errorOf, refused } from "../errors.ts";
+import { errorOf, type KafkaFault, refused } from "../errors.ts";
 import {
   type Call,
   Disconnect,
@@ -47,7 +43,7 @@ import {
 import { both, denialOfTopic, forEach } from "../rights.ts";
 import type { Plan, ReadEarly } from "./connection-reads.ts";
 import { BY_ID_SINCE } from "./fetch-session.ts";
-import { READ_COMMITTED } from "./partitions.ts";
+import { NOT_LEADER, READ_COMMITTED } from "./partitions.ts";
 import { leaderRoute, type Redirect, type Route, rackRoute } from "./read-routes.ts";
 import { nameOf, namesOf } from "./topic-names.ts";
 
@@ -58,8 +54,8 @@ interface Reading {
   readonly topicId: string | null;
   readonly leaderEpoch: number;
   readonly fetchOffset: number;
-  /** The partition as it was last seen, or an error code. */
-  found: FoundPartition | number;
+  /** The partition as it was last seen, or why it cannot be read. */
+  found: FoundPartition | KafkaFault;
   /** A redirect replaces the error. */
   redirect: Redirect | null;
   next: number;
@@ -81,6 +77,8 @@ interface EncodedBatch {
   readonly entryCount: number;
 }
 
+/** A partition has this until it is looked up. */
+const NOT_LOCATED = refused(ERROR.none);
 const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
 /**
  * Earlier versions of Fetch do not get the markers of a restore. kafka-go and kafka-python 2.0 use them,
@@ -117,7 +115,7 @@ async function fetchRecords(
         topicId: call.version < BY_ID_SINCE ? null : topicId,
         leaderEpoch: currentLeaderEpoch,
         fetchOffset,
-        found: ERROR.none,
+        found: NOT_LOCATED,
         redirect: null,
         next: fetchOffset,
         nextEpoch: -1,
@@ -197,12 +195,11 @@ class LongPoll {
     // A member that was behind may just have applied a deletion, and not yet the topic's successor.
     const late = this.#readings.filter((each) => hasFinalError(each) && !confirmed.has(each));
     if (late.length > 0) await this.#confirm(late);
-    for (const reading of late)
-      if (typeof reading.found !== "number") reading.found = ERROR.notLeaderOrFollower;
+    for (const reading of late) if (!isFault(reading.found)) reading.found = NOT_LEADER;
     this.#checkRights();
     for (const reading of this.#readings) {
-      if (typeof reading.found !== "number") continue;
-      reading.redirect ??= this.#route.afterError?.(reading.found) ?? null;
+      if (!isFault(reading.found)) continue;
+      reading.redirect ??= this.#route.afterError?.(reading.found.errorCode) ?? null;
     }
     reads.end(() => this.#plan());
   }
@@ -213,7 +210,7 @@ class LongPoll {
     const byId = new Map<number, Reading | null>();
     for (const { part } of early) byId.set(part.partition as number, null);
     for (const reading of this.#readings)
-      if (typeof reading.found !== "number" && byId.has(reading.found.id))
+      if (!isFault(reading.found) && byId.has(reading.found.id))
         byId.set(reading.found.id, reading);
     for (const { part, result } of early) {
       const reading = byId.get(part.partition as number);
@@ -258,7 +255,7 @@ class LongPoll {
   /** Looks for these partitions again, once this member knows of all commits. */
   async #confirm(readings: readonly Reading[]): Promise<void> {
     const isSure = await this.#route.catchUp();
-    for (const reading of readings) reading.found = isSure ? ERROR.none : ERROR.notLeaderOrFollower;
+    for (const reading of readings) reading.found = isSure ? NOT_LOCATED : NOT_LEADER;
     await this.#slices.run(this.#locate());
   }
 
@@ -267,7 +264,7 @@ class LongPoll {
     const { beforeRead } = this.#route;
     if (beforeRead === undefined) return;
     await this.#slices.each(this.#readings, (reading) => {
-      if (typeof reading.found === "number") return;
+      if (isFault(reading.found)) return;
       reading.redirect = beforeRead(reading.found.id);
       if (reading.redirect !== null) this.#fail(reading, ERROR.notLeaderOrFollower);
     });
@@ -283,10 +280,10 @@ class LongPoll {
   *#locate(): Steps<void> {
     const find = this.#route.finder();
     for (const reading of this.#readings) {
-      if (typeof reading.found === "number" && reading.found !== ERROR.none) continue;
+      if (isFault(reading.found) && reading.found !== NOT_LOCATED) continue;
       const { topic, topicId, leaderEpoch } = reading;
       const found = find(topic, leaderEpoch);
-      if (typeof found === "number") this.#fail(reading, found);
+      if (isFault(found)) this.#fail(reading, found.errorCode);
       else if (topicId !== null && nameOf(this.#call, topicId) === "")
         this.#fail(reading, ERROR.unknownTopicId);
       else if (!isInRange(reading.next, found)) this.#fail(reading, ERROR.offsetOutOfRange);
@@ -297,7 +294,7 @@ class LongPoll {
 
   async #wait(): Promise<void> {
     const { service, caller, reads, responses } = this.#call;
-    const usable = this.#readings.filter(({ found }) => typeof found !== "number");
+    const usable = this.#readings.filter(({ found }) => !isFault(found));
     const isPartial = usable.length > PARTS_MAX;
     const waitMs = Math.min(
       this.#request.maxWaitMs,
@@ -313,14 +310,14 @@ class LongPoll {
     // Clients rotate their partitions, and the node knows them again only in the same order.
     let readings = (isPartial ? unreadFirst(usable) : usable).sort((a, b) => idOf(a) - idOf(b));
     do {
-      if (this.#hasUnreadable) readings = readings.filter(({ found }) => typeof found !== "number");
+      if (this.#hasUnreadable) readings = readings.filter(({ found }) => !isFault(found));
       if (readings.length === 0) {
         await new Promise<void>((resolve) => waiter.whenDisconnected(resolve));
         break;
       }
       const parts = readings.map((reading, nth) => waitPartOf(reading, reads.waitPartAt(nth)));
       const answer = await reads.wait(waiter, { parts, bytesMax: this.#bytesMax - this.#bytes });
-      if (answer.kind === "fetched-partitions" || !waiter.isGone)
+      if (!isFault(answer) || !waiter.isGone)
         await this.#slices.run(this.#takeAll(readings, answer));
     } while (this.#wantsMore && !waiter.isGone && !caller.isGone);
     responses.hurry = null;
@@ -340,18 +337,21 @@ class LongPoll {
     await this.#slices.run(this.#takeAll(readings, answer));
   }
 
-  *#takeAll(readings: readonly Reading[], answer: Answer): Steps<void> {
-    if (answer.kind === "fetched-partitions")
+  *#takeAll(
+    readings: readonly Reading[],
+    answer: AnswerTo<"fetch-partitions"> | Fault,
+  ): Steps<void> {
+    if (!isFault(answer))
       for (const { nth, result } of answer.parts)
         yield* this.#take(readings[nth] as Reading, result);
-    else if (this.#bytes > 0 && faultOf(answer) === NO_MEMORY) this.#isComplete = true;
-    else for (const reading of readings) this.#failWith(reading, faultOf(answer));
+    else if (this.#bytes > 0 && answer === NO_MEMORY) this.#isComplete = true;
+    else for (const reading of readings) this.#failWith(reading, answer);
     if (this.#bytes === 0) this.#call.responses.release();
   }
 
   *#take(reading: Reading, result: PartitionEntries<FetchedBatch> | Fault): Steps<void> {
     if (
-      "code" in result &&
+      isFault(result) &&
       (result.code !== "offset-out-of-range" || result.offset < result.startOffset)
     ) {
       this.#failWith(reading, result);
@@ -362,10 +362,10 @@ class LongPoll {
     // Some clients drop records beyond the stable offset, so it must be as new as they are.
     const latest = this.#call.service.node.partition(reading.topic);
     const found =
-      "code" in latest || latest.id !== before.id ? { ...before, startOffset, endOffset } : latest;
+      isFault(latest) || latest.id !== before.id ? { ...before, startOffset, endOffset } : latest;
     reading.found = found;
     // Compaction has left no record up to the end.
-    if ("code" in result) {
+    if (isFault(result)) {
       reading.next = endOffset;
       reading.nextEpoch = this.#call.service.status()?.term ?? -1;
     } else {
@@ -468,19 +468,22 @@ class LongPoll {
     const isLost = fault.code === "damaged" && isAlone && !isOffloaded(reading);
     if (isLost || (errorCode === ERROR.kafkaStorageError && isOffloaded(reading))) {
       this.#hasUnreadable = true;
-      reading.found = isLost ? ERROR.corruptMessage : errorCode;
+      reading.found = refused(isLost ? ERROR.corruptMessage : errorCode);
     } else this.#fail(reading, errorCode);
   }
 
   #fail(reading: Reading, errorCode: number): void {
     this.#isComplete = true;
-    reading.found = errorCode;
+    reading.found = refused(errorCode);
   }
 }
 
 /** After these errors a consumer gives up its position, so they must be certain. */
 function hasFinalError({ found }: Reading): boolean {
-  return found === ERROR.offsetOutOfRange || found === ERROR.unknownTopicOrPartition;
+  if (!isFault(found)) return false;
+  return (
+    found.errorCode === ERROR.offsetOutOfRange || found.errorCode === ERROR.unknownTopicOrPartition
+  );
 }
 
 /** Chooses at most PARTS_MAX partitions to wait on, first those with unread records. */
@@ -517,13 +520,12 @@ function waitPartOf(reading: Reading, last: FetchPart | undefined): FetchPart {
 
 function hasUnread({ found, next, isolation }: Reading): boolean {
   return (
-    typeof found !== "number" &&
-    next < (isolation === "uncommitted" ? found.endOffset : found.stableOffset)
+    !isFault(found) && next < (isolation === "uncommitted" ? found.endOffset : found.stableOffset)
   );
 }
 
 function isOffloaded({ found, next }: Reading): boolean {
-  return typeof found !== "number" && found.offloaded !== undefined && next < found.localStart;
+  return !isFault(found) && found.offloaded !== undefined && next < found.localStart;
 }
 
 /**
@@ -561,7 +563,7 @@ function responseOf(reading: Reading, version: number) {
   const { topic, found, redirect, fetchOffset, next, nextEpoch, records, isolation } = reading;
   const partitionIndex = topic.partition;
   if (redirect !== null) return redirected(partitionIndex, redirect);
-  if (typeof found === "number") return failed(partitionIndex, found);
+  if (isFault(found)) return failed(partitionIndex, found.errorCode);
   if (records.length === 0 && next > fetchOffset && mayMoveOverGap(reading, version)) {
     // An empty batch moves the consumer over the gap, so that its position reaches the end.
     // Without an epoch, the consumer would not check that position after a restore.
@@ -586,7 +588,7 @@ const inSession: RightOf<typeof Fetch> = async (request, call, handle) => {
   const { session } = call.reads;
   const { slices } = call.service;
   const full = await slices.run(session.expand(request, call.version, call.random));
-  if (typeof full === "number") return { errorCode: full };
+  if (isFault(full)) return { errorCode: full.errorCode };
   const reply = await handle(full, call);
   return reply === null || reply instanceof Disconnect ? reply : slices.run(session.shorten(reply));
 };

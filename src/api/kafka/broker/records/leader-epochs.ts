@@ -7,7 +7,7 @@
 //   restored      | epoch 5 | epoch 62,000,000            |
 //                           ^ 10: the end of epoch 5, to which it returns
 
-import type { Fault } from "../../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import type { Offset } from "../../../../core/base/ids.ts";
 import { type Entry, spanOf } from "../../../../core/entries/entry.ts";
 import { firstTermOf } from "../../../../core/entries/founding.ts";
@@ -32,7 +32,7 @@ export async function endOfEpoch(
   for (let [low, high]: [number, number] = [startOffset, endOffset]; low < high;) {
     const from = Math.floor((low + high) / 2) as Offset;
     const answer = await service.node.read(caller, { ...part, from });
-    if (!("code" in answer)) {
+    if (!isFault(answer)) {
       const entry = answer.entries[0] as Entry;
       const { offset, count } = spanOf(entry) ?? entry;
       if (entry.term <= epoch) low = offset + count;

@@ -1,18 +1,20 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords. Consumers move their position by these
 // answers, so a majority confirms the leader first.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import type { Steps } from "../../../../core/base/steps.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
-import { errorOf } from "../errors.ts";
+import { errorOf, type KafkaFault } from "../errors.ts";
 import { type Call, type Handler, type Reply, serve } from "../handler.ts";
 import { denialOfTopic, failedTopic, forEach } from "../rights.ts";
 import { endOfEpoch } from "./leader-epochs.ts";
 import {
   isCurrentLeader,
+  NOT_LEADER,
   type PartitionFinder,
   partitionFinder,
   READ_COMMITTED,
@@ -68,12 +70,12 @@ async function searchAll<Topic extends { readonly partitions: readonly unknown[]
   return answered;
 }
 
-function hasObjects(found: FoundPartition | number): boolean {
-  return typeof found !== "number" && found.offloaded !== undefined;
+function hasObjects(found: FoundPartition | KafkaFault): boolean {
+  return !isFault(found) && found.offloaded !== undefined;
 }
 
 async function currentFinder(call: Call): Promise<PartitionFinder> {
-  return (await isCurrentLeader(call)) ? partitionFinder(call) : () => ERROR.notLeaderOrFollower;
+  return (await isCurrentLeader(call)) ? partitionFinder(call) : () => NOT_LEADER;
 }
 
 async function listOffsets(
@@ -90,9 +92,10 @@ async function listOffsets(
     ({ partitionIndex: partition }, { name }) => hasObjects(find({ name, partition }, NO_EPOCH)),
     async ({ partitionIndex, currentLeaderEpoch, timestamp }, { name }) => {
       const place = { name, partition: partitionIndex };
-      const isRepeated = repeated.has(`${partitionIndex}/${name}`);
-      const found = isRepeated ? ERROR.invalidRequest : find(place, currentLeaderEpoch);
-      if (typeof found === "number") return { partitionIndex, errorCode: found };
+      if (repeated.has(`${partitionIndex}/${name}`))
+        return { partitionIndex, errorCode: ERROR.invalidRequest };
+      const found = find(place, currentLeaderEpoch);
+      if (isFault(found)) return { partitionIndex, errorCode: found.errorCode };
       return { partitionIndex, ...(await offsetAt(timestamp, place, found, term, call, isStable)) };
     },
   );
@@ -131,7 +134,7 @@ async function offsetAt(
   if (time === EARLIEST_LOCAL) return { offset: found.localStart, leaderEpoch: 0 };
   const search = new TimeSearch(call, place, found);
   const result = await (time === MAX_TIMESTAMP ? search.latest() : search.first(time));
-  if ("code" in result) return { errorCode: errorOf("read", result) };
+  if (isFault(result)) return { errorCode: errorOf("read", result) };
   return isStable && result.offset >= found.stableOffset ? {} : result;
 }
 
@@ -143,12 +146,12 @@ async function offsetForLeaderEpoch(
   const term = call.service.status()?.term ?? NO_EPOCH;
   const endOf = async (place: TopicPlace, currentLeaderEpoch: number, leaderEpoch: number) => {
     const found = find(place, currentLeaderEpoch);
-    if (typeof found === "number") return { errorCode: found };
+    if (isFault(found)) return { errorCode: found.errorCode };
     if (leaderEpoch < 0 || leaderEpoch > term) return {};
     const endOffset = await endOfEpoch(call, place, found, leaderEpoch);
-    return typeof endOffset === "number"
-      ? { leaderEpoch, endOffset }
-      : { errorCode: errorOf("read", endOffset) };
+    return isFault(endOffset)
+      ? { errorCode: errorOf("read", endOffset) }
+      : { leaderEpoch, endOffset };
   };
   const topics = await searchAll(
     call,
@@ -171,14 +174,14 @@ async function deleteRecords(
   const refused = (errorCode: number) => ({ errorCode, lowWatermark: -1 });
   const trim = async (topic: string, partition: number, offset: number) => {
     const found = find({ name: topic, partition }, NO_EPOCH);
-    if (typeof found === "number") return refused(found);
+    if (isFault(found)) return refused(found.errorCode);
     if (found.isCompacted) return refused(ERROR.policyViolation);
     const before = offset === LATEST ? found.endOffset : offset;
     if (before < 0 || before > found.endOffset) return refused(ERROR.offsetOutOfRange);
     if (before <= found.startOffset) return { lowWatermark: found.startOffset };
     const result = await service.topics.trim(caller, { topic, partition, before });
-    return result.kind === "fault"
-      ? refused(errorOf("write", result.fault))
+    return isFault(result)
+      ? refused(errorOf("write", result))
       : { lowWatermark: result.startOffset };
   };
   const { slices } = service;

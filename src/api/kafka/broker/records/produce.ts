@@ -3,7 +3,7 @@
 
 import { EMPTY_BYTES } from "../../../../core/base/encoding/bytes.ts";
 import { crc32c } from "../../../../core/base/encoding/crc32c.ts";
-import type { Fault } from "../../../../core/base/faults.ts";
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import type { Instant, WallMs } from "../../../../core/base/ids.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../../../core/entries/entry.ts";
 import { kafkaDraft } from "../../../../core/entries/entry-records.ts";
@@ -21,7 +21,7 @@ import type { Respond } from "../../../service/in-flight.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
-import { type Result as Failure, resultOf } from "../errors.ts";
+import { type Result as Failure, type KafkaFault, refused, resultOf } from "../errors.ts";
 import { fillsRoomyFrame } from "../frames.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
@@ -53,8 +53,6 @@ interface Rules {
   readonly times: TimeRules;
 }
 
-type Refusal = readonly [errorCode: number, message: string | null];
-
 const BATCH_ERRORS = {
   corrupt: ERROR.corruptMessage,
   invalid: ERROR.invalidRecord,
@@ -83,14 +81,14 @@ async function produce(
 ): Promise<Reply<typeof Produce>> {
   const isSingle = topicData.length === 1 && topicData[0]?.partitionData.length === 1;
   const appends = new BatchAppends(call, transactionalId, checked, isSingle);
-  const refusal: Refusal | null = Math.abs(acks) > 1 ? [ERROR.invalidRequiredAcks, null] : null;
+  const refusal: KafkaFault | null = Math.abs(acks) > 1 ? refused(ERROR.invalidRequiredAcks) : null;
   const responses = await call.service.slices.mapNested(
     topicData,
     ({ partitionData }) => partitionData,
     ({ index, records }, { name }) => {
       const result = resultFor(index);
-      const refused = refusal ?? appends.add(name, records ?? EMPTY_BYTES, result);
-      if (refused !== null) [result.errorCode, result.errorMessage] = refused;
+      const fault = refusal ?? appends.add(name, records ?? EMPTY_BYTES, result);
+      if (fault !== null) Object.assign(result, fault);
       return result;
     },
     (partitionResponses, { name }) => ({ name, partitionResponses }),
@@ -155,19 +153,19 @@ class BatchAppends {
   }
 
   /** Null if the node got the batch. */
-  add(name: string, records: Uint8Array, result: Result): Refusal | null {
+  add(name: string, records: Uint8Array, result: Result): KafkaFault | null {
     const { service, unstored } = this.#call;
     const { node, limits } = service;
     const sent = unstored.sent(this.#receivedAt, name, result.index, records);
     const topic = { name, partition: result.index };
     const found = node.partition(topic);
     // Only the node can say for sure that a partition does not exist.
-    const partition = "code" in found ? null : found;
+    const partition = isFault(found) ? null : found;
     const rules = this.#rulesOf(partition, records.length);
     const batch = this.#check(records, rules);
-    if ("head" in batch || batch[0] === ERROR.invalidRecord)
+    if (!isFault(batch) || batch.errorCode === ERROR.invalidRecord)
       result.logStartOffset = partition?.startOffset ?? -1;
-    if (!("head" in batch)) return this.#certain(batch, partition, name, result);
+    if (isFault(batch)) return this.#certain(batch, partition, name, result);
     const times = this.#timesFor(batch, rules);
     const { isStamped } = times;
     const refusal = partition && this.#checkRecords(name, batch, rules, times, result);
@@ -183,13 +181,13 @@ class BatchAppends {
     this.#open++;
     const isSuspect = mayReuseSequences(this.#call, draft);
     const respond: Respond = (answer) => {
-      if (answer.kind === "appended" && sent?.stored() === false) {
+      if (!isFault(answer) && sent?.stored() === false) {
         Object.assign(result, resultOf("write", { code: "outcome-unknown" }));
-      } else if (answer.kind === "appended") {
+      } else if (!isFault(answer)) {
         result.baseOffset = answer.offset;
         if (isStamped) result.logAppendTimeMs = this.#now;
-      } else if (answer.kind === "fault") {
-        Object.assign(result, resultOf("write", answer.fault));
+      } else {
+        Object.assign(result, resultOf("write", answer));
       }
       // kafkajs does not retry a batch as it was, so each needless timeout could double records.
       if (result.errorCode === ERROR.requestTimedOut && !isSuspect) sent?.timedOut();
@@ -207,7 +205,7 @@ class BatchAppends {
   /** Verifies one retry at a time, because a request may have a thousand batches. */
   #verifying(draft: Draft, conditions: BatchConditions, respond: Respond): Respond {
     return (answer) => {
-      if (answer.kind !== "appended" || !answer.duplicate) return respond(answer);
+      if (isFault(answer) || !answer.duplicate) return respond(answer);
       this.#verified = Promise.resolve(this.#verified)
         .then(() => verifyRetry(this.#call, draft, conditions, answer))
         .then(respond);
@@ -216,12 +214,12 @@ class BatchAppends {
 
   /** A refusal rests on the topic's settings. Unless a majority confirms those, the client retries. */
   #certain(
-    refusal: Refusal,
+    refusal: KafkaFault,
     partition: FoundPartition | null,
     name: string,
     result: Result,
-  ): Refusal {
-    if (this.#call.service.status()?.role !== "leader") return [ERROR.notLeaderOrFollower, null];
+  ): KafkaFault {
+    if (this.#call.service.status()?.role !== "leader") return refused(ERROR.notLeaderOrFollower);
     const { service, caller } = this.#call;
     this.#confirmations ??= new Map();
     const confirmed =
@@ -232,7 +230,7 @@ class BatchAppends {
       if (fault !== null) Object.assign(result, resultOf("write", fault));
       if (--this.#open === 0) this.#resolve?.();
     });
-    return partition === null ? [ERROR.unknownTopicOrPartition, null] : refusal;
+    return partition === null ? refused(ERROR.unknownTopicOrPartition) : refusal;
   }
 
   answered(): Promise<void> {
@@ -265,28 +263,28 @@ class BatchAppends {
     return timeRulesOf(settings, limits.cluster, this.#now);
   }
 
-  #check(records: Uint8Array, { bytesMax }: Rules): CheckedKafkaBatch | Refusal {
+  #check(records: Uint8Array, { bytesMax }: Rules): CheckedKafkaBatch | KafkaFault {
     const { service, packing, version } = this.#call;
     const {
       limits,
       options: { batchBytesMax },
     } = service;
     if (records.length > bytesMax)
-      return [
+      return refused(
         ERROR.messageTooLarge,
         `the batch has ${records.length} bytes, and max.message.bytes is ${bytesMax}`,
-      ];
+      );
     if (this.#unpackedBytes > UNPACKED_BATCHES_MAX * batchBytesMax)
-      return [ERROR.notEnoughReplicas, "the request unpacks to too many bytes"];
+      return refused(ERROR.notEnoughReplicas, "the request unpacks to too many bytes");
     const batch =
       this.#checked.get(records) ?? checkKafkaBatch(records, packing, limits.unpackedBytesMax);
     this.#unpackedBytes += unpackedBytesOf(batch, records, limits.unpackedBytesMax);
-    if ("refusal" in batch) return [BATCH_ERRORS[batch.refusal], batch.what];
+    if (isFault(batch)) return refused(BATCH_ERRORS[batch.code], batch.what);
     const { isTransactional, compression } = batch.head;
     if (isTransactional && this.#transaction === undefined)
-      return [ERROR.transactionalIdAuthorizationFailed, null];
+      return refused(ERROR.transactionalIdAuthorizationFailed);
     if (compression === COMPRESSION.zstd && version < ZSTD_SINCE)
-      return [ERROR.unsupportedCompressionType, null];
+      return refused(ERROR.unsupportedCompressionType);
     return batch;
   }
 
@@ -297,7 +295,7 @@ class BatchAppends {
     { settings }: Rules,
     times: TimeRules,
     result: Result,
-  ): Refusal | null {
+  ): KafkaFault | null {
     const isInTime = areTimely(batch, times);
     const needsKeys = settings?.cleanup !== "delete";
     if (isInTime && (batch.isKeyed || !needsKeys)) return null;
@@ -311,11 +309,12 @@ class BatchAppends {
           (needsKeys && key === null) || !isTimely(timestampDelta, times),
       )
       .map(({ offsetDelta }) => ({ batchIndex: offsetDelta }));
-    if (isInTime) return [ERROR.invalidRecord, "each record of a compacted topic needs a key"];
+    if (isInTime)
+      return refused(ERROR.invalidRecord, "each record of a compacted topic needs a key");
     const why = explainUntimely(batch, times, this.#now);
     const { telemetry } = this.#call.service;
     telemetry.notice({ level: "warn", what: "timestamp-refused", facts: { topic, why } });
-    return [ERROR.invalidTimestamp, why];
+    return refused(ERROR.invalidTimestamp, why);
   }
 }
 

@@ -1,6 +1,7 @@
 // What a broker and its connections remember between the fetches of consumers that name a rack.
 // read-routes.ts has the rules.
 
+import { isFault } from "../../../../core/base/faults.ts";
 import { type Instant, millis, type PartitionId } from "../../../../core/base/ids.ts";
 import type { Clock } from "../../../../core/ports/clock.ts";
 import type { LogService } from "../../../service/log-service.ts";
@@ -32,10 +33,10 @@ export class CatchUps {
     if (this.#pending !== null && this.#pending.at > since) return this.#pending.result;
     const at = this.#clock.now();
     const request = { kind: "check-tail", within: CATCH_UP } as const;
-    const result = this.#service.node.ask(null, request, CATCH_UP).then(({ kind }) => {
+    const result = this.#service.node.ask(null, request, CATCH_UP).then((answer) => {
       if (this.#pending?.result === result) this.#pending = null;
-      if (kind === "tail") this.#provedAt = Math.max(this.#provedAt, at);
-      return kind === "tail";
+      if (!isFault(answer)) this.#provedAt = Math.max(this.#provedAt, at);
+      return !isFault(answer);
     });
     this.#pending = { at, result };
     return result;

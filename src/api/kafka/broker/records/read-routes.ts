@@ -12,7 +12,12 @@ import { followersOfFranz, noteFollowers } from "../client-kinds.ts";
 import { brokerIdsOf, clusterOf } from "../cluster.ts";
 import type { Call } from "../handler.ts";
 import { addressOn } from "../listener.ts";
-import { isCurrentLeader, type PartitionFinder, partitionFinder } from "./partitions.ts";
+import {
+  isCurrentLeader,
+  NOT_LEADER,
+  type PartitionFinder,
+  partitionFinder,
+} from "./partitions.ts";
 
 /** A follower serves for this long after it had everything that was committed. */
 const PROOF_LASTS = millis(2000);
@@ -91,7 +96,7 @@ async function followerRoute(call: Call, status: NodeStatus): Promise<Route> {
   let leader: number | null | undefined;
   return {
     waitMsMax: FOLLOWER_WAIT_MS_MAX,
-    finder: () => (isCurrent ? partitionFinder(call, "any") : () => ERROR.notLeaderOrFollower),
+    finder: () => (isCurrent ? partitionFinder(call, "any") : () => NOT_LEADER),
     catchUp: () => rackReads.catchUps.covers(clock.now()),
     afterError: (errorCode) => {
       if (TOLD_BY_FOLLOWERS.includes(errorCode)) return null;

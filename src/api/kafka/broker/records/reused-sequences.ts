@@ -7,7 +7,7 @@
 
 import { equalBytes } from "../../../../core/base/encoding/bytes.ts";
 import { crc32c } from "../../../../core/base/encoding/crc32c.ts";
-import { type Fault, PRODUCERS_FULL } from "../../../../core/base/faults.ts";
+import { type Fault, isFault, PRODUCERS_FULL } from "../../../../core/base/faults.ts";
 import type { Offset } from "../../../../core/base/ids.ts";
 import { bodyOf, type Draft, FRAME_HEADER_BYTES, spanOf } from "../../../../core/entries/entry.ts";
 import {
@@ -17,7 +17,7 @@ import {
   writeKafkaHead,
 } from "../../../../core/entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
-import type { Answer } from "../../../../core/ports/client-requests.ts";
+import type { Appended } from "../../../service/in-flight.ts";
 import type { AppendConditions } from "../../../service/node-requests.ts";
 import { mayBeKafkajs } from "../client-kinds.ts";
 import type { Call } from "../handler.ts";
@@ -37,22 +37,22 @@ export async function verifyRetry(
   call: Call,
   draft: Draft,
   conditions: BatchConditions,
-  original: Extract<Answer, { kind: "appended" }>,
-): Promise<Answer> {
-  const { requestId, offset } = original;
+  original: Appended,
+): Promise<Appended | Fault> {
+  const { offset } = original;
   const stored = await readStored(call, conditions.topic, offset);
   if (stored === null) return original;
-  const unknown: Answer = { kind: "fault", requestId, fault: { code: "outcome-unknown" } };
-  if ("code" in stored) return unknown;
+  const unknown: Fault = { code: "outcome-unknown" };
+  if (isFault(stored)) return unknown;
   const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
   const sent = readKafkaRecords(body, 0, call.packing, draft.rawLength);
   if (sent === null || equalLists(stored, sent, equalRecords)) return original;
   if (conditions.transaction !== undefined) {
     const what = `sequence ${draft.sequence} was used for other records; abort, and create a new producer`;
-    return { kind: "fault", requestId, fault: { code: "malformed", what } };
+    return { code: "malformed", what };
   }
   const answer = await appendAsSubstitute(call, draft, conditions, offset);
-  if (answer.kind !== "appended" || !answer.duplicate) return answer;
+  if (isFault(answer) || !answer.duplicate) return answer;
   // Each comparison is with a later batch, so this ends. Otherwise the client retries.
   return answer.offset > offset ? verifyRetry(call, draft, conditions, answer) : unknown;
 }
@@ -63,9 +63,9 @@ async function appendAsSubstitute(
   draft: Draft,
   conditions: BatchConditions,
   compared: Offset,
-): Promise<Answer> {
+): Promise<Appended | Fault> {
   const append = (producerId: number, sequence: number) =>
-    new Promise<Answer>((resolve) =>
+    new Promise<Appended | Fault>((resolve) =>
       node.append(null, withProducer(draft, producerId, sequence), conditions, resolve),
     );
   const id = substituteIdOf(draft.producerId);
@@ -74,7 +74,7 @@ async function appendAsSubstitute(
   const mayRepeat = last !== undefined && last.offset > compared && last.count === draft.count;
   const answer = await append(id, mayRepeat ? last.sequence : nextSequence);
   // After a refusal kafkajs reuses the number again, so all its later sends would fail too.
-  const fault = answer.kind === "fault" ? answer.fault : null;
+  const fault = isFault(answer) ? answer : null;
   return fault?.code === "overloaded" && fault.what === PRODUCERS_FULL.what ? append(0, 0) : answer;
 }
 
@@ -86,7 +86,7 @@ async function readStored(
 ): Promise<readonly KafkaRecord[] | Fault | null> {
   const part = { topic, from, bytesMax: 1, isolation: "uncommitted", wait: false } as const;
   const answer = await service.node.read(caller, part);
-  if ("code" in answer) return answer.code === "offset-out-of-range" ? null : answer;
+  if (isFault(answer)) return answer.code === "offset-out-of-range" ? null : answer;
   const [entry] = answer.entries;
   if (entry === undefined || entry.isCompacted === true) return null;
   if ((spanOf(entry) ?? entry).offset !== from) return null;

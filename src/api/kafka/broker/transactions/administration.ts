@@ -1,6 +1,7 @@
 // What Kafka's tools read about transactions, and how they abort one. A decision takes effect at
 // once, so no transaction is ever in one of Kafka's states between open and complete.
 
+import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import type { PartitionId } from "../../../../core/base/ids.ts";
 import { type Steps, withoutPauses } from "../../../../core/base/steps.ts";
 import { clusterNeed, transactionNeed } from "../../../service/access.ts";
@@ -21,7 +22,7 @@ import {
   refusalHere,
 } from "../groups/coordinator.ts";
 import { type Call, type Handler, type Reply, serve } from "../handler.ts";
-import { isCurrentLeader, partitionFinder } from "../records/partitions.ts";
+import { isCurrentLeader, NOT_LEADER, partitionFinder } from "../records/partitions.ts";
 import {
   allows,
   denialOfTopic,
@@ -92,9 +93,9 @@ const KAFKA_STATES = [
 async function listTransactions(
   { stateFilters, producerIdFilters, durationFilter }: RequestOf<typeof ListTransactions>,
   call: Call,
-): Promise<ResponseOf<typeof ListTransactions> | number> {
+): Promise<ResponseOf<typeof ListTransactions> | Fault> {
   const all = await readTransactions(call, { ids: null });
-  if (typeof all === "number") return all;
+  if (isFault(all)) return all;
   const { slices } = call.service;
   const [states, producerIds] = [
     await slices.unique(stateFilters),
@@ -124,12 +125,12 @@ async function describeTransactions(
 ): Promise<Reply<typeof DescribeTransactions>> {
   const { slices } = call.service;
   const ids = [...(await slices.unique(request.transactionalIds))];
-  const read = (await refusalHere(call)) || (await readTransactions(call, { ids }));
-  const byId = new Map(typeof read === "number" ? [] : read.map((each) => [each.id, each]));
-  const absent = typeof read === "number" ? read : ERROR.transactionalIdNotFound;
+  const read = (await refusalHere(call)) ?? (await readTransactions(call, { ids }));
+  const byId = new Map(isFault(read) ? [] : read.map((each) => [each.id, each]));
+  const absent = isFault(read) ? codeOf(read) : ERROR.transactionalIdNotFound;
   const transactionStates = await slices.map(ids, (transactionalId) => {
-    const found = byId.get(transactionalId) ?? absent;
-    if (typeof found === "number") return { transactionalId, errorCode: found };
+    const found = byId.get(transactionalId);
+    if (found === undefined) return { transactionalId, errorCode: absent };
     const topics = new Map<string, number[]>();
     for (const { topic, partition } of found.partitions) addTo(topics, topic, partition);
     return {
@@ -151,9 +152,7 @@ async function describeProducers(
   request: RequestOf<typeof DescribeProducers>,
   call: Call,
 ): Promise<Reply<typeof DescribeProducers>> {
-  const find = (await isCurrentLeader(call))
-    ? partitionFinder(call)
-    : () => ERROR.notLeaderOrFollower;
+  const find = (await isCurrentLeader(call)) ? partitionFinder(call) : () => NOT_LEADER;
   const { slices } = call.service;
   const ids = new Set<PartitionId>();
   const asked = await slices.mapNested(
@@ -161,7 +160,7 @@ async function describeProducers(
     ({ partitionIndexes }) => partitionIndexes,
     (partitionIndex, { name }) => {
       const found = find({ name, partition: partitionIndex }, -1);
-      if (typeof found === "number") return { partitionIndex, errorCode: found };
+      if (isFault(found)) return { partitionIndex, errorCode: found.errorCode };
       ids.add(found.id);
       return { partitionIndex, id: found.id };
     },
@@ -193,7 +192,7 @@ async function producersOf(
     ids: [],
     producersIn,
   });
-  if (answer.kind !== "transactions") return null;
+  if (isFault(answer)) return null;
   const active = new Map<PartitionId, object[]>();
   await service.slices.each(answer.producers ?? [], (producer) => {
     const { id, partition, epoch, nextSequence, lastTimestamp, openOffset } = producer;
@@ -220,8 +219,8 @@ async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
   // Only its producer knows whether a transaction is complete.
   if (marker.transactionResult) return answer(() => ERROR.invalidRequest);
   const open =
-    (await refusalHere(call)) || (await readTransactions(call, { ids: null, isOpen: true }));
-  if (typeof open === "number") return answer(() => ERROR.notLeaderOrFollower);
+    (await refusalHere(call)) ?? (await readTransactions(call, { ids: null, isOpen: true }));
+  if (isFault(open)) return answer(() => ERROR.notLeaderOrFollower);
   const found = open.find(({ producerId }) => producerId === marker.producerId);
   const named = new Map<string, Set<number>>();
   await service.slices.each(marker.topics, ({ name, partitionIndexes }) =>
@@ -242,13 +241,13 @@ async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
       service.access.refusalOfAct(caller, clusterNeed("alter")) ??
       (await service.node.transact(caller, change));
     // After this code alone the tool asks again.
-    if ("code" in result)
+    if (isFault(result))
       errorCode = isRetried(codeOf(result)) ? ERROR.notLeaderOrFollower : codeOf(result);
   }
   return answer(
     (name, partition) =>
       errorCode ||
-      ("code" in service.node.partition({ name, partition })
+      (isFault(service.node.partition({ name, partition }))
         ? ERROR.unknownTopicOrPartition
         : ERROR.none),
   );

@@ -1,7 +1,7 @@
 // The steps that records and changes share. A step that does not let a request pass has answered it,
 // or has left it with answers.ts.
 
-import type { Fault } from "../../../base/faults.ts";
+import { type Fault, isFault } from "../../../base/faults.ts";
 import type { Instant } from "../../../base/ids.ts";
 import { NO_INDEX } from "../../../base/ids.ts";
 import { makesRoom } from "../../../entries/control.ts";
@@ -100,8 +100,11 @@ export class Admission {
     const { replica, declared } = this.#parts;
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
     const found = replica.state.topics.lastPartition(topic, request);
-    if ("fault" in found) {
-      this.#answers.refuseAsLeader(now, requestId, found);
+    if (isFault(found)) {
+      this.#answers.refuseAsLeader(now, requestId, {
+        fault: found,
+        dependsOn: replica.state.topics.findLastChange(topic.name),
+      });
       return null;
     }
     const early = declared.makeWay(now, draft, topic.name);

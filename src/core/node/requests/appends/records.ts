@@ -1,6 +1,6 @@
 // Admits a batch of records. PERF: nearly every request takes this way.
 
-import type { Fault } from "../../../base/faults.ts";
+import { type Fault, isFault } from "../../../base/faults.ts";
 import type { Instant } from "../../../base/ids.ts";
 import { draftIn } from "../../../entries/control.ts";
 import type { Draft } from "../../../entries/entry.ts";
@@ -145,7 +145,7 @@ export class RecordAdmission {
       return false;
     const { state } = this.#parts.replica;
     const found = state.topics.lastPartition(topic, request);
-    if ("fault" in found) return false;
+    if (isFault(found)) return false;
     const placed = draftIn(draft, found.id, found.endOffset, found.keptFrom, false);
     const admission = state.admit(placed, request);
     if (admission.kind !== "duplicate") return false;
