@@ -145,7 +145,7 @@ export class Rights {
     const { stage } = this.#environment;
     const [sentAt, wasInformed] = [stage.now, this.#informed.has(member)];
     const result = await within(
-      member.call((service) => service.consume(new Caller(subject.name, OVER_TLS), 0)),
+      member.call((service) => service.records.consume(new Caller(subject.name, OVER_TLS), 0)),
     );
     const code = isFault(result) ? result.code : result?.kind;
     const ago = (at: number): string => `${Math.round((sentAt - at) / 1000)} ms before`;

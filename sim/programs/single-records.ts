@@ -24,7 +24,7 @@ export async function produceSingleRecords(
   const produce = async (member: NodeService): Promise<void> => {
     const send = new Send(environment, served, client, ONE_RECORD);
     const [caller, value] = [new Caller("root"), send.records[0]?.value as Uint8Array];
-    const answer = member.call((service) => service.produce(caller, value));
+    const answer = member.call((service) => service.logV1.produce(caller, value));
     const leave = (): void => member.run(() => caller.leave());
     const leaves = prng.pick(["at once", "soon", "never", "never", "never"]);
     if (leaves === "at once") leave();

@@ -41,7 +41,7 @@ async function setUp() {
     link.close();
     return server.kill();
   });
-  await server.service.produce(new Caller("root"), value);
+  await server.service.logV1.produce(new Caller("root"), value);
   return { server, client, transfers: () => Math.round(bytes / value.length) };
 }
 

@@ -135,7 +135,7 @@ function logV1Methods(
   return {
     Produce: unary(
       decodeProduceRequest,
-      (caller, value) => service.produce(caller, value),
+      (caller, value) => service.logV1.produce(caller, value),
       ({ offset }) => encodeProduceResponse(offset),
     ),
     Consume: charged(
@@ -144,7 +144,7 @@ function logV1Methods(
       large(
         unread,
         decodeConsumeRequest,
-        (caller, offset) => service.consume(caller, offset),
+        (caller, offset) => service.records.consume(caller, offset),
         ({ record }) => frame([record], 0),
       ),
     ),
@@ -152,16 +152,20 @@ function logV1Methods(
       memory,
       "records",
       serverStream(decodeConsumeRequest, (caller, offset, call) =>
-        service.consumeStream(caller, offset, new StreamWriter(call, frame, caller.responses)),
+        service.records.consumeStream(
+          caller,
+          offset,
+          new StreamWriter(call, frame, caller.responses),
+        ),
       ),
     ),
     ProduceStream: inOrder(
-      (caller, sink) => service.produceStream(caller, sink),
+      (caller, sink) => service.logV1.produceStream(caller, sink),
       decodeProduceRequest,
       encodeProduceResponse,
     ),
     GetServers: async (caller) =>
-      convert(service.getServers(caller), ({ servers }) => ({
+      convert(service.logV1.getServers(caller), ({ servers }) => ({
         servers: servers.map(({ address, ...server }) => ({ ...server, rpcAddr: address })),
       })),
   };
@@ -196,7 +200,7 @@ function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cai
   return {
     Append: unary(
       decodeAppendInPlace,
-      (caller, request) => service.append(caller, request),
+      (caller, request) => service.appends.append(caller, request),
       encodeAppendResponse,
     ),
     AppendOnce: unary(
@@ -205,13 +209,13 @@ function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cai
       AppendOnceResponse.encode,
     ),
     AppendStream: inOrder(
-      (caller, sink) => service.appendStream(caller, sink),
+      (caller, sink) => service.appends.appendStream(caller, sink),
       decodeAppendInPlace,
       encodeAppendResponse,
     ),
     AppendBatches: unary(
       decodeAppendBatches,
-      (caller, requests) => service.appendBatches(caller, requests),
+      (caller, requests) => service.appends.appendBatches(caller, requests),
       (results) =>
         encodeAppendBatchesResponse(results.map((one) => (isFault(one) ? failureOf(one) : one))),
     ),

@@ -2,7 +2,7 @@
 // both say how far the read has come.
 
 import { httpAnswerOf } from "../../api/service/fault-status.ts";
-import type { ConsumeSink } from "../../api/service/log-service.ts";
+import type { ConsumeSink } from "../../api/service/reads/record-reads.ts";
 import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { findQuality } from "../sockets/http-rules.ts";

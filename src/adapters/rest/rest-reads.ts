@@ -20,7 +20,7 @@ export async function serveRecord(call: RestCall, offset: number): Promise<Outco
   const fault = await awaitRecord(call, place, offset);
   if (fault !== null) return fault;
   const { target } = place;
-  const answer = await service.consume(caller, offset, target);
+  const answer = await service.records.consume(caller, offset, target);
   if (isFault(answer)) return answer;
   // The ETag names the topic's id and the record's own offset. A record never changes, but its topic
   // can be recreated, and after compaction the same URL returns a later record.
@@ -52,7 +52,7 @@ export async function serveRecords(call: RestCall): Promise<Outcome> {
   const limit = Math.min(query.limit ?? Infinity, request.method === "HEAD" ? 1 : Infinity);
   const list = new RecordList(call, { from, limit, stableOffset, endOffset });
   const until = { limit, endOffset: stableOffset };
-  const fault = await service.consumeStream(caller, from, list, until, place.target);
+  const fault = await service.records.consumeStream(caller, from, list, until, place.target);
   if (fault !== null && !response.headersSent) return fault;
   list.end(fault);
   return null;

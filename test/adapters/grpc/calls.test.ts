@@ -272,7 +272,7 @@ describe.each(WAYS)("a stream of records for a %s request", (_, encoding, frame)
 
   async function fill(count: number): Promise<void> {
     for (let at = 0; at < count; at++)
-      await server.service.produce(new Caller("root"), Buffer.alloc(70_000, at));
+      await server.service.logV1.produce(new Caller("root"), Buffer.alloc(70_000, at));
   }
 
   test.each([
@@ -316,7 +316,7 @@ describe.each(WAYS)("a stream of records for a %s request", (_, encoding, frame)
 });
 
 test("a large answer is in flight until the client has read it, also after the deadline", async () => {
-  await server.service.produce(new Caller("root"), Buffer.alloc(200_000));
+  await server.service.logV1.produce(new Caller("root"), Buffer.alloc(200_000));
   const { stream, answer } = open({ ":path": "/log.v1.Log/Consume", "grpc-timeout": "1S" });
   stream.pause().end(framed(Buffer.alloc(0)));
   await until(() => server.grpc.unreadBytes > 200_000);

@@ -329,7 +329,7 @@ describe("records", () => {
       gzip: null,
       fencingToken: null,
     };
-    await desk.service.append(new Caller("root"), { records, ...none });
+    await desk.service.appends.append(new Caller("root"), { records, ...none });
     expect(linesOf(await ask(desk, "GET", "/records?from=1&limit=1"))).toEqual([
       {
         value: base64("b"),
@@ -737,7 +737,7 @@ describe("a reader of lines that stalls", () => {
   async function stalled(desk: Desk) {
     const value = "x".repeat(90_000);
     for (let i = 0; i < 200; i++) {
-      await desk.service.produce(new Caller("root"), Buffer.from(value));
+      await desk.service.logV1.produce(new Caller("root"), Buffer.from(value));
     }
     const call = httpsRequest({ ...optionsFor(desk, "root"), path: "/records?from=0" });
     call.on("error", () => {});

@@ -31,7 +31,7 @@ function append(): WeakRef<object> {
   const records = [{ value: new Uint8Array(10) }];
   const producer = { producerId: 0, epoch: 0, sequence: 0 };
   const rest = { gzip: null, expectedEndOffset: null, fencingToken: null };
-  void service.append(new Caller("root"), { records, ...producer, ...rest });
+  void service.appends.append(new Caller("root"), { records, ...producer, ...rest });
   return new WeakRef(records);
 }
 

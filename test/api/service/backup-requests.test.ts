@@ -47,7 +47,7 @@ async function startService(more: { readonly backupFileBytes?: number } = {}): P
   cluster.members.push({ id: "n1" as NodeId, address: "h:1" });
   cluster.leader = "n1" as NodeId;
   service.attach(node);
-  for (let n = 0; n < 5; n++) await service.produce(new Caller("root"), new Uint8Array([n]));
+  for (let n = 0; n < 5; n++) await service.logV1.produce(new Caller("root"), new Uint8Array([n]));
 }
 
 /** A receiver that takes as many messages as it is told to. */

@@ -55,7 +55,7 @@ async function append(...texts: string[]): Promise<void> {
     sequence: 0,
     expectedEndOffset: null,
   };
-  await service.append(root(), { records, ...none });
+  await service.appends.append(root(), { records, ...none });
 }
 
 function request(rest: Partial<ReadRequest> = {}): ReadRequest {

@@ -32,7 +32,7 @@ function start(options: Partial<LogServiceOptions> = {}) {
   service.attach(node);
   /** Resolves with the offset, or with the code of the fault. */
   const produce = async (text: string, caller = new Caller("root")) => {
-    const answer = await service.produce(caller, Buffer.from(text));
+    const answer = await service.logV1.produce(caller, Buffer.from(text));
     return isFault(answer) ? answer.code : answer.offset;
   };
   const counts = () => cluster.entries.map(({ count }) => count);
@@ -97,7 +97,7 @@ test("a batch does not overtake records that arrived before it", async () => {
   const single = produce("a");
   const none = { gzip: null, fencingToken: null, expectedEndOffset: null };
   const request = { records: [{ value: Buffer.from("b") }], producerId: 0, epoch: 0, sequence: 0 };
-  const batch = service.append(new Caller("root"), { ...request, ...none });
+  const batch = service.appends.append(new Caller("root"), { ...request, ...none });
   turn();
   await Promise.all([single, batch]);
   expect(cluster.texts).toEqual(["a", "b"]);

@@ -69,7 +69,7 @@ test("lag counts a topic in which the last member has committed nothing", async 
   const { service, host, run, join } = await start();
   await join("default");
   await run(service.groups.leave(root, ME));
-  await run(service.produce(root, Uint8Array.of(1)));
+  await run(service.logV1.produce(root, Uint8Array.of(1)));
   expect(host.topicMetrics().groups).toEqual([
     { name: "g", members: 0, behind: new Map([["default", 1]]) },
   ]);

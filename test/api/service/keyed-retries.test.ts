@@ -13,7 +13,7 @@ test("a retry finds its original, and another batch with its sequence is new", a
     .find((each) => partitionOfKey(each, 4) === 3) as Buffer;
   const append = (value: string) =>
     run(
-      service.append(root, {
+      service.appends.append(root, {
         topic: { name: "t", partition: null },
         records: [{ key, value: Buffer.from(value) }],
         producerId: 7,

@@ -76,18 +76,18 @@ const faultIn = (answer: object) => (isFault(answer) ? (answer as Fault) : null)
 
 describe("root", () => {
   test("reads one record out of the middle of a batch", async () => {
-    await desk.service.append(root(), batch(["a", "b", "c"]));
-    await desk.service.append(root(), batch(["d", "e"]));
-    const read = await desk.service.consume(root(), 4);
+    await desk.service.appends.append(root(), batch(["a", "b", "c"]));
+    await desk.service.appends.append(root(), batch(["d", "e"]));
+    const read = await desk.service.records.consume(root(), 4);
     if (isFault(read)) throw new Error(read.code);
     expect([read.record.offset, text(read.record.value)]).toEqual([4, "e"]);
   });
 
   test("gets the original offset for a repeated batch", async () => {
     const request = batch(["a", "b"], { producerId: 7 });
-    await desk.service.produce(root(), bytes("before"));
-    const first = await desk.service.append(root(), request);
-    const again = await desk.service.append(root(), request);
+    await desk.service.logV1.produce(root(), bytes("before"));
+    const first = await desk.service.appends.append(root(), request);
+    const again = await desk.service.appends.append(root(), request);
     expect(first).toMatchObject({ offset: 1, duplicate: false });
     expect(again).toMatchObject({ offset: 1, duplicate: true });
     expect(desk.cluster.texts).toEqual(["before", "a", "b"]);
@@ -97,13 +97,13 @@ describe("root", () => {
     const texts = ["alpha", "beta", "gamma"];
     const plain = encodeBatch(texts.map((value) => ({ value: bytes(value) })));
     const gzip = gzipSync(plain);
-    const appended = await desk.service.append(root(), batch([], { gzip }));
+    const appended = await desk.service.appends.append(root(), batch([], { gzip }));
     expect(appended).toMatchObject({ kind: "appended", offset: 0 });
     const [entry] = desk.cluster.entries;
     expect(entry).toMatchObject({ codec: 1, count: 3, rawLength: plain.length });
     expect(Buffer.from(entry === undefined ? [] : bodyOf(entry))).toEqual(gzip);
     for (const [offset, value] of texts.entries()) {
-      const read = await desk.service.consume(root(), offset);
+      const read = await desk.service.records.consume(root(), offset);
       if (isFault(read)) throw new Error(read.code);
       expect(text(read.record.value)).toBe(value);
     }
@@ -120,28 +120,28 @@ describe("root", () => {
     ["a small stream that unpacks to more than a batch", gzipSync(Buffer.alloc(9e6)), "malformed"],
     ["a record above the limit inside", packed([zeros(2_000_000)]), "record-too-large"],
   ])("is refused %s", async (_what, gzip, code) => {
-    const fault = faultIn(await desk.service.append(root(), batch([], { gzip })));
+    const fault = faultIn(await desk.service.appends.append(root(), batch([], { gzip })));
     expect([fault?.code, appends()]).toEqual([code, []]);
   });
 
   test("is refused a batch that is both plain and compressed", async () => {
     const fault = faultIn(
-      await desk.service.append(root(), batch(["a"], { gzip: packed([zeros(1)]) })),
+      await desk.service.appends.append(root(), batch(["a"], { gzip: packed([zeros(1)]) })),
     );
     expect(fault?.code).toBe("malformed");
   });
 
   test("appends at an expected end, and only there", async () => {
-    const right = await desk.service.append(root(), batch(["a"], { expectedEndOffset: 0 }));
-    const wrong = await desk.service.append(root(), batch(["b"], { expectedEndOffset: 0 }));
+    const right = await desk.service.appends.append(root(), batch(["a"], { expectedEndOffset: 0 }));
+    const wrong = await desk.service.appends.append(root(), batch(["b"], { expectedEndOffset: 0 }));
     expect(right).toMatchObject({ offset: 0 });
     expect(faultIn(wrong)).toEqual({ code: "end-offset-mismatch", expected: 0, endOffset: 1 });
   });
 
   test("gets the end of the log and the servers", async () => {
-    await desk.service.append(root(), batch(["a", "b"]));
+    await desk.service.appends.append(root(), batch(["a", "b"]));
     expect(await desk.service.checkTail(root())).toMatchObject({ endOffset: 2 });
-    expect(desk.service.getServers(root())).toMatchObject({
+    expect(desk.service.logV1.getServers(root())).toMatchObject({
       kind: "servers",
       servers: [{ id: "n1", address: "127.0.0.1:8400", isLeader: true }],
     });
@@ -189,12 +189,12 @@ describe("root", () => {
       { code: "malformed", what: naming(5000000, 4194304) },
     ],
   ])("is refused %s before the node gets it", async (_what, request, fault) => {
-    expect(faultIn(await desk.service.append(root(), request))).toEqual(fault);
+    expect(faultIn(await desk.service.appends.append(root(), request))).toEqual(fault);
     expect(appends()).toEqual([]);
   });
 
   test("is refused a single record above the limit before the node gets it", async () => {
-    const answer = await desk.service.produce(root(), new Uint8Array(1_048_577));
+    const answer = await desk.service.logV1.produce(root(), new Uint8Array(1_048_577));
     expect(faultIn(answer)?.code).toBe("record-too-large");
     expect(appends()).toEqual([]);
   });
@@ -212,34 +212,36 @@ describe("a client without the right", () => {
     const { service } = desk;
     const sink = { write: () => null };
     const produced = { produced: () => true, resume: () => {}, ended: () => {} };
-    expect(faultIn(await service.produce(nobody(), bytes("x")))).toEqual(denied("produce"));
-    expect(faultIn(await service.append(nobody(), batch(["x"])))).toEqual(denied("produce"));
-    expect(faultIn(await service.consume(nobody(), 0))).toEqual(denied("consume"));
-    expect(await service.consumeStream(nobody(), 0, sink)).toEqual(denied("consume"));
-    expect(service.produceStream(nobody(), produced)).toEqual(denied("produce"));
+    expect(faultIn(await service.logV1.produce(nobody(), bytes("x")))).toEqual(denied("produce"));
+    expect(faultIn(await service.appends.append(nobody(), batch(["x"])))).toEqual(
+      denied("produce"),
+    );
+    expect(faultIn(await service.records.consume(nobody(), 0))).toEqual(denied("consume"));
+    expect(await service.records.consumeStream(nobody(), 0, sink)).toEqual(denied("consume"));
+    expect(service.logV1.produceStream(nobody(), produced)).toEqual(denied("produce"));
     expect(faultIn(await service.checkTail(nobody()))).toEqual(denied("describe"));
-    expect(faultIn(service.getServers(nobody()))).toEqual(denied("describe"));
+    expect(faultIn(service.logV1.getServers(nobody()))).toEqual(denied("describe"));
     expect(desk.node.offered).toEqual([]);
   });
 
   test("is denied before the request is looked at", async () => {
-    const answer = await desk.service.append(nobody(), batch([]));
+    const answer = await desk.service.appends.append(nobody(), batch([]));
     expect(faultIn(answer)).toEqual(denied("produce"));
   });
 
   test("may find the servers when it may describe, produce or consume", () => {
     for (const subject of ["root", "reader", "watcher"]) {
-      expect(desk.service.getServers(new Caller(subject))).toMatchObject({ kind: "servers" });
+      expect(desk.service.logV1.getServers(new Caller(subject))).toMatchObject({ kind: "servers" });
     }
   });
 
   test("may not append when it may only describe", async () => {
-    const answer = await desk.service.append(new Caller("watcher"), batch(["x"]));
+    const answer = await desk.service.appends.append(new Caller("watcher"), batch(["x"]));
     expect(faultIn(answer)?.code).toBe("permission-denied");
   });
 
   test("is unauthenticated without a verified certificate", async () => {
-    const answer = await desk.service.produce(new Caller(null), bytes("x"));
+    const answer = await desk.service.logV1.produce(new Caller(null), bytes("x"));
     expect(faultIn(answer)).toEqual({
       code: "unauthenticated",
       what: "no transport security being used",
@@ -249,15 +251,17 @@ describe("a client without the right", () => {
 
   test("is the anonymous subject if there is one", async () => {
     desk = new Desk({ anonymousSubject: "root" });
-    expect(await desk.service.produce(new Caller(null), bytes("x"))).toMatchObject({ offset: 0 });
+    expect(await desk.service.logV1.produce(new Caller(null), bytes("x"))).toMatchObject({
+      offset: 0,
+    });
   });
 });
 
 describe("a stream whose subject loses the right", () => {
   test("of consumed records ends before the next part when its client loses the right", async () => {
     desk = new Desk({ fetchBytesMax: 1 });
-    await desk.service.append(root(), batch(["a"]));
-    await desk.service.append(root(), batch(["b"]));
+    await desk.service.appends.append(root(), batch(["a"]));
+    await desk.service.appends.append(root(), batch(["b"]));
     const seen: string[] = [];
     const sink = {
       write: (records: readonly ConsumedRecord[]) => {
@@ -266,7 +270,7 @@ describe("a stream whose subject loses the right", () => {
         return null;
       },
     };
-    const end = await desk.service.consumeStream(root(), 0, sink);
+    const end = await desk.service.records.consumeStream(root(), 0, sink);
     expect([seen, end?.code]).toEqual([["a"], "permission-denied"]);
     expect(desk.notices).toHaveLength(1);
   });
@@ -278,7 +282,7 @@ describe("a stream whose subject loses the right", () => {
       resume: () => {},
       ended: (f: Fault | null) => ended.push(f),
     };
-    const stream = desk.service.produceStream(root(), sink);
+    const stream = desk.service.logV1.produceStream(root(), sink);
     if (!(stream instanceof ProduceStream)) throw new Error(stream.code);
     stream.push(bytes("a"));
     await settle();
@@ -292,7 +296,7 @@ describe("a stream whose subject loses the right", () => {
 
 describe("a consumer of the stream", () => {
   test("gets every record from its offset on, then each new one as it comes", async () => {
-    await desk.service.append(root(), batch(["a", "b", "c"]));
+    await desk.service.appends.append(root(), batch(["a", "b", "c"]));
     const seen: string[] = [];
     const caller = root();
     const sink = {
@@ -301,10 +305,10 @@ describe("a consumer of the stream", () => {
         return null;
       },
     };
-    const ended = desk.service.consumeStream(caller, 1, sink);
+    const ended = desk.service.records.consumeStream(caller, 1, sink);
     await settle();
     expect(seen).toEqual(["1b", "2c"]);
-    await desk.service.append(root(), batch(["d", "e"]));
+    await desk.service.appends.append(root(), batch(["d", "e"]));
     await settle();
     expect(seen).toEqual(["1b", "2c", "3d", "4e"]);
     caller.leave();
@@ -313,7 +317,7 @@ describe("a consumer of the stream", () => {
 
   test("at the end of the log waits in the node without polling", async () => {
     const caller = root();
-    const ended = desk.service.consumeStream(caller, 0, { write: () => null });
+    const ended = desk.service.records.consumeStream(caller, 0, { write: () => null });
     await settle();
     await settle();
     expect(desk.node.offered.map(({ kind }) => kind)).toEqual(["fetch-partitions"]);
@@ -327,11 +331,11 @@ describe("a consumer of the stream", () => {
 
   test("that stalls has one fetch read for it and no more", async () => {
     desk = new Desk({ fetchBytesMax: 10_000 });
-    for (let i = 0; i < 50; i++) await desk.service.produce(root(), new Uint8Array(1000));
+    for (let i = 0; i < 50; i++) await desk.service.logV1.produce(root(), new Uint8Array(1000));
     const caller = root();
     let release: (() => void) | null = null;
     let written = 0;
-    const ended = desk.service.consumeStream(caller, 0, {
+    const ended = desk.service.records.consumeStream(caller, 0, {
       write: (records) => {
         written += records.length;
         return new Promise((resolve) => {
@@ -352,10 +356,10 @@ describe("a consumer of the stream", () => {
   });
 
   test("that goes away while it is stalled causes no more reads", async () => {
-    for (let i = 0; i < 5; i++) await desk.service.produce(root(), bytes("x"));
+    for (let i = 0; i < 5; i++) await desk.service.logV1.produce(root(), bytes("x"));
     const caller = root();
     let leave = () => {};
-    const ended = desk.service.consumeStream(caller, 0, {
+    const ended = desk.service.records.consumeStream(caller, 0, {
       write: () =>
         new Promise((resolve) => {
           leave = resolve;
@@ -369,11 +373,11 @@ describe("a consumer of the stream", () => {
   });
 
   test("gets an error when the service closes", async () => {
-    const ended = desk.service.consumeStream(root(), 0, { write: () => null });
+    const ended = desk.service.records.consumeStream(root(), 0, { write: () => null });
     await settle();
     desk.service.close();
     expect(await ended).toEqual({ code: "not-serving", state: "stopping" });
-    const late = await desk.service.produce(root(), bytes("late"));
+    const late = await desk.service.logV1.produce(root(), bytes("late"));
     expect(faultIn(late)).toEqual({ code: "not-serving", state: "stopping" });
   });
 });
@@ -401,7 +405,7 @@ class Produced {
 
 describe("a produce stream", () => {
   const openStream = (sink: Produced, caller = root()) => {
-    const stream = desk.service.produceStream(caller, sink);
+    const stream = desk.service.logV1.produceStream(caller, sink);
     if (!(stream instanceof ProduceStream)) throw new Error(stream.code);
     return stream;
   };
@@ -459,7 +463,7 @@ describe("a produce stream", () => {
 describe("a request in flight", () => {
   test("without an answer ends: an append as unknown, a check as too late", async () => {
     desk.node.mishaps.push("lose-answer", "lose-request");
-    const append = desk.service.append(root(), batch(["a"]));
+    const append = desk.service.appends.append(root(), batch(["a"]));
     const check = desk.service.checkTail(root());
     await settle();
     desk.now = 9_999_999 as Instant;
@@ -483,7 +487,7 @@ describe("a request in flight", () => {
 
   test("is cancelled later when the mailbox of the node is full", async () => {
     const caller = root();
-    const ended = desk.service.consumeStream(caller, 0, { write: () => null });
+    const ended = desk.service.records.consumeStream(caller, 0, { write: () => null });
     await settle();
     desk.node.hasRoom = false;
     caller.leave();
@@ -509,34 +513,44 @@ describe("a request in flight", () => {
 
   test("that waits for records has a limit of its own, and keeps no append out", async () => {
     desk = new Desk({ requestsMax: 2 });
-    const waiting = [0, 1].map(() => desk.service.consumeStream(root(), 0, { write: () => null }));
+    const waiting = [0, 1].map(() =>
+      desk.service.records.consumeStream(root(), 0, { write: () => null }),
+    );
     await settle();
-    const refused = await desk.service.consumeStream(root(), 0, { write: () => null });
+    const refused = await desk.service.records.consumeStream(root(), 0, { write: () => null });
     expect(refused).toEqual({ code: "overloaded", what: "waiting reads", retryAfterMs: 50 });
-    expect(await desk.service.produce(root(), bytes("x"))).toMatchObject({ kind: "appended" });
+    expect(await desk.service.logV1.produce(root(), bytes("x"))).toMatchObject({
+      kind: "appended",
+    });
     desk.service.close();
     await Promise.all(waiting);
   });
 
   test("is refused when appends in flight have too many bytes, unless it is alone", async () => {
     desk = new Desk({ appendBytesMax: 1000 });
-    const first = desk.service.produce(root(), new Uint8Array(2000));
-    const second = desk.service.produce(root(), new Uint8Array(10));
+    const first = desk.service.logV1.produce(root(), new Uint8Array(2000));
+    const second = desk.service.logV1.produce(root(), new Uint8Array(10));
     expect(faultIn(await second)?.code).toBe("overloaded");
     expect(await first).toMatchObject({ offset: 0 });
-    expect(await desk.service.produce(root(), new Uint8Array(10))).toMatchObject({ offset: 1 });
+    expect(await desk.service.logV1.produce(root(), new Uint8Array(10))).toMatchObject({
+      offset: 1,
+    });
   });
 
   test("of a huge record is not refused because of small ones, nor they because of it", async () => {
     const huge = 17 * 1024 * 1024;
     desk = new Desk({ appendBytesMax: 1000, recordBytesMax: huge, batchBytesMax: 2 * huge });
-    const all = [10, huge, 10].map((size) => desk.service.produce(root(), new Uint8Array(size)));
+    const all = [10, huge, 10].map((size) =>
+      desk.service.logV1.produce(root(), new Uint8Array(size)),
+    );
     expect(await Promise.all(all)).toMatchObject([{ offset: 0 }, { offset: 1 }, { offset: 2 }]);
   });
 
   test("waits while the node has as many bytes of appends as it takes", async () => {
     desk = new Desk({ proposedBytesMax: 1000 });
-    const all = [600, 600, 10].map((size) => desk.service.produce(root(), new Uint8Array(size)));
+    const all = [600, 600, 10].map((size) =>
+      desk.service.logV1.produce(root(), new Uint8Array(size)),
+    );
     expect(desk.node.offered).toHaveLength(1);
     expect(await Promise.all(all)).toMatchObject([{ offset: 0 }, { offset: 1 }, { offset: 2 }]);
   });
@@ -544,7 +558,7 @@ describe("a request in flight", () => {
   test("is refused if the node has no room for it in time", async () => {
     desk = new Desk({ proposedBytesMax: 1000 });
     desk.node.mishaps.push("lose-request");
-    const all = [600, 600].map((size) => desk.service.produce(root(), new Uint8Array(size)));
+    const all = [600, 600].map((size) => desk.service.logV1.produce(root(), new Uint8Array(size)));
     desk.now = (desk.now + SERVICE_OPTIONS.requestTimeout) as Instant;
     desk.service.expire();
     const codes = (await Promise.all(all)).map((answer) => faultIn(answer)?.code);
@@ -554,7 +568,7 @@ describe("a request in flight", () => {
 
   test("is refused when the node's mailbox is full", async () => {
     desk.node.hasRoom = false;
-    const refused = await desk.service.produce(root(), bytes("x"));
+    const refused = await desk.service.logV1.produce(root(), bytes("x"));
     expect(faultIn(refused)).toMatchObject({ code: "overloaded", what: "the node's mailbox" });
     expect(desk.service.inFlight).toBe(0);
   });
@@ -569,7 +583,7 @@ describe("a request in flight", () => {
       packing: REAL_PACKING,
       telemetry: desk.telemetry,
     });
-    const refused = await early.produce(root(), bytes("x"));
+    const refused = await early.logV1.produce(root(), bytes("x"));
     expect(faultIn(refused)).toEqual({ code: "not-serving", state: "opening" });
   });
 });

@@ -8,7 +8,7 @@ test("a deposed leader refuses no record for its size", async () => {
   const { service, host, run } = loneService();
   const append = () =>
     run(
-      service.append(new Caller("root"), {
+      service.appends.append(new Caller("root"), {
         records: [{ value: Buffer.alloc(2000) }],
         producerId: 0,
         epoch: 0,

@@ -59,7 +59,7 @@ function append(topic: TopicTarget, keys: (string | null)[], caller = root) {
   const rest = { gzip: null, producerId: 0, epoch: 0, sequence: 0 };
   const conditions = { expectedEndOffset: null, fencingToken: null };
   const request: AppendRequest = { records, topic, ...rest, ...conditions };
-  return service.append(caller, request);
+  return service.appends.append(caller, request);
 }
 
 function read(topic: TopicTarget, caller = root) {

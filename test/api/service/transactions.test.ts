@@ -26,7 +26,7 @@ async function start() {
       transactions.open(caller, { transactionId, producerId: 1, timeoutMs: 60_000 }),
     );
     const stamp = { transactionId, ...(opened as SessionResponse) };
-    expect(await run(service.append(caller, { ...BATCH, ...stamp }))).toMatchObject({
+    expect(await run(service.appends.append(caller, { ...BATCH, ...stamp }))).toMatchObject({
       kind: "appended",
     });
     return { ...stamp, commit: true, offsets: null };
@@ -40,8 +40,10 @@ test("single records, REST's pages, Read and ReadStream pass over what is hidden
     await run(transactions.end(root, { ...(await begin(`${nth}`)), commit }));
   for (const isOpen of [false, true]) {
     if (isOpen) await begin("open");
-    expect(await run(service.consume(root, 0, topic))).toMatchObject({ record: { offset: 2 } });
-    expect(await run(service.consume(root, 3, topic))).toMatchObject({
+    expect(await run(service.records.consume(root, 0, topic))).toMatchObject({
+      record: { offset: 2 },
+    });
+    expect(await run(service.records.consume(root, 3, topic))).toMatchObject({
       code: "offset-out-of-range",
     });
     const offsets: number[] = [];
@@ -59,7 +61,9 @@ test("single records, REST's pages, Read and ReadStream pass over what is hidden
         endOffset: null,
       }) as const;
     expect(
-      await run(service.consumeStream(root, 0, { write }, { limit: 9, endOffset: 99 }, topic)),
+      await run(
+        service.records.consumeStream(root, 0, { write }, { limit: 9, endOffset: 99 }, topic),
+      ),
     ).toBeNull();
     expect(
       await run(
@@ -82,14 +86,14 @@ test("a client needs the right to a transaction, and gains no other by it", asyn
   const offsets = { group: "g", member: "", generation: 0, offsets: [], forwardOnly: false };
   for (const refused of [
     transactions.open(clerk, { ...foreign, timeoutMs: 1000 }),
-    service.append(clerk, { ...BATCH, ...foreign, sequence: 1 }),
+    service.appends.append(clerk, { ...BATCH, ...foreign, sequence: 1 }),
     transactions.end(clerk, foreign),
     transactions.end(clerk, { ...own, offsets }),
     transactions.abort(clerk, "own"),
   ])
     expect(await run<object>(refused)).toMatchObject(DENIED);
   for (const producerId of [foreign.producerId, 0]) {
-    const misnamed = service.append(clerk, {
+    const misnamed = service.appends.append(clerk, {
       ...BATCH,
       ...own,
       producerId,

@@ -2,6 +2,7 @@
 // first failure ends it. Back-pressure works in both directions.
 
 import { type Fault, isFault } from "../../../core/base/faults.ts";
+import type { Caller } from "../caller.ts";
 import type { Appended, Respond } from "../in-flight.ts";
 
 /** Receives the responses of a stream. */
@@ -16,6 +17,16 @@ export interface ProduceSink<Response> {
 
 interface Slot {
   answer: Appended | Fault | null;
+}
+
+/** Opens a stream that ends when its client goes away. */
+export function openProduceStream<Request, Response>(
+  caller: Caller,
+  ...parts: ConstructorParameters<typeof ProduceStream<Request, Response>>
+): ProduceStream<Request, Response> {
+  const stream = new ProduceStream(...parts);
+  caller.whenDisconnected(() => stream.abandon());
+  return stream;
 }
 
 export class ProduceStream<Request, Response> {

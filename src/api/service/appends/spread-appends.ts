@@ -15,9 +15,11 @@ import type { Answer } from "../../../core/ports/client-requests.ts";
 import type { AppendRequest, TopicTarget } from "../../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
-import { BUSY_RETRY_MS, type Respond } from "../in-flight.ts";
+import { BUSY_RETRY_MS } from "../in-flight.ts";
 import type { NodeRequests } from "../node-requests.ts";
 import type { TopicRequests } from "../requests/topics.ts";
+import { RequestContext } from "./append-path.ts";
+import type { AppendRequests } from "./append-requests.ts";
 import { factsOf, NO_CONDITIONS, type ServiceAppend, validateRecords } from "./batch-admission.ts";
 import { RequestHashes, type Sha256, validateKey } from "./idempotency-keys.ts";
 
@@ -55,8 +57,7 @@ export interface SpreadPorts {
   readonly sha256: Sha256 | undefined;
   /** The memory budget for requests in flight. A larger request is served alone. */
   readonly bytesMax: number;
-  /** Appends one batch, without a check of rights. */
-  append(request: ServiceAppend, respond: Respond): void;
+  readonly appends: Pick<AppendRequests, "appendAllowed">;
 }
 
 /** The id and partition count of a request's topic. The id of `default` is 0. */
@@ -161,15 +162,16 @@ export class SpreadAppends {
   }
 
   async #send(caller: Caller, request: ServiceAppend, all: readonly Part[]): Promise<SpreadResult> {
-    const { node, append } = this.#ports;
+    const { node, appends } = this.#ports;
     const stored: StoredPart[] = [];
     let unknown: Fault | undefined;
     for (let open = all, attempt = 1; ; attempt++) {
+      const context = new RequestContext(null, request.mayForward);
       const answers = await node.gather(open, ({ partition, positions, ...marks }, respond) => {
         if (caller.isGone) return { code: "cancelled" };
         const records = positions.map((at) => request.records[at] as NewRecord);
         const topic = { name: DEFAULT_TOPIC, ...request.topic, partition };
-        append({ ...request, ...marks, topic, records }, respond);
+        appends.appendAllowed(context, { ...request, ...marks, topic, records }, respond);
         return null;
       });
       const faults: Fault[] = [];

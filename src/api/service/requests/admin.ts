@@ -1,5 +1,4 @@
 // Requests of operators: the state of this member, changes of the cluster, and its gossip.
-// log-service.ts passes the requests to the node.
 
 import { type Fault, isFault } from "../../../core/base/faults.ts";
 import { FEATURE_LEVEL_MAX } from "../../../core/base/features.ts";

@@ -1,5 +1,4 @@
-// Requests about cursors and the fence. Each cursor has its own access right. log-service.ts passes
-// the requests to the node.
+// Requests about cursors and the fence. Each cursor has its own access right.
 
 import { utf8Length } from "../../../core/base/encoding/utf8.ts";
 import { type Fault, isFault } from "../../../core/base/faults.ts";

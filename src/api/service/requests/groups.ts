@@ -1,6 +1,5 @@
 // Requests about consumer groups: those of their members, and those of operators. A client needs
-// the right to consume as the group, and to consume each topic. log-service.ts passes the requests
-// to the node.
+// the right to consume as the group, and to consume each topic.
 
 import { assert } from "../../../core/base/assert.ts";
 import { type Fault, isFault } from "../../../core/base/faults.ts";

@@ -7,7 +7,7 @@
 
 import { equalBytes } from "../../../../core/base/encoding/bytes.ts";
 import { crc32c } from "../../../../core/base/encoding/crc32c.ts";
-import { type Fault, isFault, PRODUCERS_FULL } from "../../../../core/base/faults.ts";
+import { type Fault, isFault, malformed, PRODUCERS_FULL } from "../../../../core/base/faults.ts";
 import type { Offset } from "../../../../core/base/ids.ts";
 import { bodyOf, type Draft, FRAME_HEADER_BYTES, spanOf } from "../../../../core/entries/entry.ts";
 import {
@@ -17,6 +17,7 @@ import {
   writeKafkaHead,
 } from "../../../../core/entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
+import type { RepeatCheck } from "../../../service/appends/repeated-batches.ts";
 import type { Appended } from "../../../service/in-flight.ts";
 import type { AppendConditions } from "../../../service/node-requests.ts";
 import { mayBeKafkajs } from "../client-kinds.ts";
@@ -29,44 +30,46 @@ export function mayReuseSequences(call: Call, { producerId }: Draft): boolean {
   return producerId !== 0 && !isOrdinaryProducer(producerId) && mayBeKafkajs(call, "Produce");
 }
 
-/**
- * Returns the final answer for a batch that the node has taken for a retry. New records of a
- * transaction are refused, because a substitute would not be a part of it.
- */
-export async function verifyRetry(
+/** New records of a transaction are refused, because a substitute would not be a part of it. */
+export function planRepeatCheck(
   call: Call,
   draft: Draft,
   conditions: BatchConditions,
-  original: Appended,
-): Promise<Appended | Fault> {
-  const { offset } = original;
-  const stored = await readStored(call, conditions.topic, offset);
-  if (stored === null) return original;
-  const unknown: Fault = { code: "outcome-unknown" };
-  if (isFault(stored)) return unknown;
-  const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
-  const sent = readKafkaRecords(body, 0, call.packing, draft.rawLength);
-  if (sent === null || equalLists(stored, sent, equalRecords)) return original;
-  if (conditions.transaction !== undefined) {
-    const what = `sequence ${draft.sequence} was used for other records; abort, and create a new producer`;
-    return { code: "malformed", what };
-  }
-  const answer = await appendAsSubstitute(call, draft, conditions, offset);
-  if (isFault(answer) || !answer.duplicate) return answer;
-  // Each comparison is with a later batch, so this ends. Otherwise the client retries.
-  return answer.offset > offset ? verifyRetry(call, draft, conditions, answer) : unknown;
+): RepeatCheck {
+  const { packing } = call;
+  return {
+    isSame(entry, offset) {
+      if (entry.isCompacted === true || (spanOf(entry) ?? entry).offset !== offset) return true;
+      const stored = readKafkaRecords(bodyOf(entry), 0, packing, entry.rawLength);
+      const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
+      const sent = stored && readKafkaRecords(body, 0, packing, draft.rawLength);
+      return stored === null || sent === null || equalLists(stored, sent, equalRecords);
+    },
+    takeOther(offset) {
+      if (conditions.transaction === undefined)
+        return appendAsSubstitute(call, draft, conditions, offset);
+      return malformed(
+        `sequence ${draft.sequence} was used for other records; abort, and create a new producer`,
+      );
+    },
+  };
 }
 
 /** Appends a batch that differs from the one at `compared`. It may still repeat the substitute's last batch. */
 async function appendAsSubstitute(
-  { service: { node } }: Call,
+  { service: { node, limits } }: Call,
   draft: Draft,
   conditions: BatchConditions,
   compared: Offset,
 ): Promise<Appended | Fault> {
   const append = (producerId: number, sequence: number) =>
     new Promise<Appended | Fault>((resolve) =>
-      node.append(null, withProducer(draft, producerId, sequence), conditions, resolve),
+      node.append(
+        null,
+        limits.marked(withProducer(draft, producerId, sequence)),
+        conditions,
+        resolve,
+      ),
     );
   const id = substituteIdOf(draft.producerId);
   const { batches = [], nextSequence = 0 } = node.producer(id, conditions.topic) ?? {};
@@ -76,21 +79,6 @@ async function appendAsSubstitute(
   // After a refusal kafkajs reuses the number again, so all its later sends would fail too.
   const fault = isFault(answer) ? answer : null;
   return fault?.code === "overloaded" && fault.what === PRODUCERS_FULL.what ? append(0, 0) : answer;
-}
-
-/** The records of the batch at `from`. Null if it was trimmed or compacted. */
-async function readStored(
-  { service, caller, packing }: Call,
-  topic: TopicPlace,
-  from: Offset,
-): Promise<readonly KafkaRecord[] | Fault | null> {
-  const part = { topic, from, bytesMax: 1, isolation: "uncommitted", wait: false } as const;
-  const answer = await service.node.read(caller, part);
-  if (isFault(answer)) return answer.code === "offset-out-of-range" ? null : answer;
-  const [entry] = answer.entries;
-  if (entry === undefined || entry.isCompacted === true) return null;
-  if ((spanOf(entry) ?? entry).offset !== from) return null;
-  return readKafkaRecords(bodyOf(entry), 0, packing, entry.rawLength);
 }
 
 /** A copy of the batch, as that producer would have sent it. The id 0 stands for one without idempotence. */
