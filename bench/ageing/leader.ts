@@ -16,7 +16,7 @@ import { type Control, type Draft, headOf } from "../../src/core/entries/entry.t
 import { draftOf } from "../../src/core/entries/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { markerDraft } from "../../src/core/entries/transaction-marker.ts";
-import { Expiry, type ExpiryParts } from "../../src/core/node/retention/expiry.ts";
+import { Expiry, type ExpiryParts } from "../../src/core/node/tables/expiry.ts";
 import { type Conditions, State } from "../../src/core/state/state.ts";
 
 export const KAFKA_IDS: number = 2 ** 52;

@@ -77,7 +77,7 @@ export const LOG_SIZE_NAMES = [
   "trimsAtOnce",
   "deletionsMax",
   "refusalsMax",
-  // src/core/node/retention/expiry.ts and transactions.ts
+  // src/core/node/tables/expiry.ts and transactions.ts
   "expiredRowsMax",
   "markersMax",
   // src/core/node/requests/fetches.ts and replica/outcomes.ts

@@ -1,5 +1,5 @@
 // Estimates the memory that the tables of the state take. Only the leader's admission uses it
-// (node/retention/table-memory.ts), so the figures may differ between releases.
+// (node/tables/table-memory.ts), so the figures may differ between releases.
 
 import type { Control } from "../entries/entry.ts";
 import type { GroupCommit } from "../entries/groups.ts";
@@ -40,7 +40,7 @@ export function weighTables(state: State): number {
 /**
  * Returns the memory that an entry would add to a table, or null if it adds no row. Also null for
  * entries that must never wait for memory: the end of a transaction, and a rule, which may be a denial.
- * Idempotency keys have a limit of their own (node/retention/key-space.ts).
+ * Idempotency keys have a limit of their own (node/tables/key-space.ts).
  */
 export function findGrowth(
   state: State,

@@ -18,11 +18,11 @@ import type { AnswerOutput } from "../../output.ts";
 import type { NodeOptions } from "../../protocol.ts";
 import type { Then } from "../../replica/pending.ts";
 import type { ReadPlace, Replica } from "../../replica.ts";
-import type { Expiry } from "../../retention/expiry.ts";
-import type { KeySpace } from "../../retention/key-space.ts";
-import type { TableMemory } from "../../retention/table-memory.ts";
 import type { DeclaredTopics } from "../../settings/declared-topics.ts";
 import type { RemovalWait } from "../../settings/removal-wait.ts";
+import type { Expiry } from "../../tables/expiry.ts";
+import type { KeySpace } from "../../tables/key-space.ts";
+import type { TableMemory } from "../../tables/table-memory.ts";
 import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;

@@ -20,8 +20,8 @@ import type { Clocks } from "../clocks.ts";
 import type { Duty } from "../duty.ts";
 import type { Gate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
-import type { ReportNotice } from "./age-guard.ts";
-import type { Retention } from "./retention.ts";
+import type { ReportNotice } from "../retention/age-guard.ts";
+import type { Retention } from "../retention/retention.ts";
 
 const POLL_MS_MAX = 10_000;
 /** The most rows that go in one step. With the longest names they take 128 KiB. */
