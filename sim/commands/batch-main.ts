@@ -1,5 +1,6 @@
 // `npm run sim -- --seeds N`: runs the fuzzers and then the seeds, and prints the summary.
 
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import {
   describeEmptyRuns,
   describeExcusedRuns,
@@ -7,7 +8,6 @@ import {
   describeWeakBatch,
   runsByMark,
 } from "../checks/non-vacuity.ts";
-import { plural } from "../observe/format.ts";
 import { describeMarkTable, describeViolation } from "../observe/report.ts";
 import type { Profile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";

@@ -1,7 +1,8 @@
 // Shows on standard error how far a batch is. A terminal gets one line that overwrites itself, and a
 // log gets a line now and then. A timer writes them, so a slow seed does not silence the batch.
 
-import { listOf, plural } from "../observe/format.ts";
+import { plural } from "../../src/core/base/encoding/counts.ts";
+import { listOf } from "../observe/format.ts";
 import { PROGRESS_AFTER_MS } from "./command-line.ts";
 
 const EVERY_MS_IN_LOGS = 15_000;

@@ -3,10 +3,11 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { moduleFile } from "../../src/adapters/project-files.ts";
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { Explanation } from "../explain/explanation.ts";
 import { type Hang, watchForHangs } from "../explain/hang-watch.ts";
-import { isFrame, listOf, plural } from "../observe/format.ts";
+import { isFrame, listOf } from "../observe/format.ts";
 import type { Violation } from "../observe/observer.ts";
 import { describeViolation } from "../observe/report.ts";
 import { type Plan, planOf } from "../plan/plan.ts";

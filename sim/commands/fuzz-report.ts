@@ -1,8 +1,8 @@
 // Formats a fuzzing run: its progress line, its summary, and a report in JUnit's XML for test
 // tools.
 
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { describeEmptyRuns, describeMissedMarks } from "../checks/non-vacuity.ts";
-import { plural } from "../observe/format.ts";
 import { describeMarkTable } from "../observe/report.ts";
 import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
 import { EXIT_CODES } from "../run.ts";

@@ -3,10 +3,10 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../../src/terminal/help.ts";
 import { withSourceLines } from "../explain/stacks.ts";
-import { plural } from "../observe/format.ts";
 import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";

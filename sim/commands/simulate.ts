@@ -4,8 +4,8 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { type DescribeHang, watchForHangs } from "../explain/hang-watch.ts";
-import { plural } from "../observe/format.ts";
 import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";

@@ -1,13 +1,9 @@
 // Formats counts and operations for reports and traces.
 
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { type Draft, type EntryHead, isMarker } from "../../src/core/entries/entry.ts";
 import type { PlannedTask } from "../clients/operator.ts";
 import type { Target } from "../plan/plan.ts";
-
-/** "1 crash", "2 crashes". */
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${count} ${count === 1 ? one : many}`;
-}
 
 /** What an operator does, for example "add n3 as a voter at 1.2 s". */
 export function describeTask(task: PlannedTask): string {

@@ -1,13 +1,14 @@
 // Formats a run for the terminal: its options, its violation, and its last line.
 // sim/observe/trace.ts formats the events in between.
 
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { whyEmpty } from "../checks/non-vacuity.ts";
 import { ruleOf } from "../checks/violation.ts";
 import { isOperatorTask } from "../clients/operator.ts";
 import { fuzzersOf, type NetworkProfile, type Plan, type PlannedFault } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
 import type { Mark } from "./coverage-marks.ts";
-import { describeInstant, describeTask, isFrame, plural } from "./format.ts";
+import { describeInstant, describeTask, isFrame } from "./format.ts";
 import { LEGEND } from "./trace.ts";
 
 /** The options of the run, one line for each group. */

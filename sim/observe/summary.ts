@@ -1,10 +1,10 @@
 // Says in ordinary words what a run has done: what ran, what was injected, and what was checked. It is
 // what `npm run sim` prints for somebody who does not know the simulator; report.ts has the details.
 
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import { fuzzersOf, type Plan, type PlannedFault, type PlannedOperation } from "../plan/plan.ts";
 import { hasKafkaFuzzer, type PlannedProgram } from "../plan/programs.ts";
 import type { RunReport } from "../run.ts";
-import { plural } from "./format.ts";
 import type { Observer } from "./observer.ts";
 
 const WIDTH = 100;

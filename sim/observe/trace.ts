@@ -1,6 +1,7 @@
 // Tells the events of a run, as a short story or as a table with a column for each node. If there are
 // too many, the story leaves out its middle, and the table its least important rows.
 
+import { plural } from "../../src/core/base/encoding/counts.ts";
 import type { MemberId, NodeId, Term } from "../../src/core/base/ids.ts";
 import { type Membership, NO_MEMBERS, nameOf } from "../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../src/core/node/protocol.ts";
@@ -9,7 +10,6 @@ import { describeMembership, keyOf } from "../checks/raft/memberships.ts";
 import type { Moment, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
-import { plural } from "./format.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 import { Starvation } from "./starvation.ts";
 

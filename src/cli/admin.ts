@@ -3,12 +3,13 @@
 import { splitAddress } from "../agent/config/member-names.ts";
 import { type CairnClient, CairnError, type MembershipChange } from "../client/client.ts";
 import { helpersOf } from "../client/groups/group-helpers.ts";
+import { grouped } from "../core/base/encoding/counts.ts";
 import { FEATURE_LEVEL_MAX } from "../core/base/features.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictTrim } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
+import { Progress, printResult, Rate } from "../terminal/terminal.ts";
 import { findTarget, type Target, withClient, withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";

@@ -5,9 +5,10 @@ import { randomBytes } from "node:crypto";
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import { stopperOf, within } from "../client/abort-signals.ts";
 import { type CairnClient, CairnError } from "../client/client.ts";
+import { grouped } from "../core/base/encoding/counts.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, Output, Progress, paint, Rate } from "../terminal/terminal.ts";
+import { Output, Progress, paint, Rate } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget } from "./connect.ts";
 import type { ClusterFlags } from "./hints.ts";
 

@@ -8,6 +8,7 @@ import { CairnError } from "../client/client.ts";
 import { CLOSED, CLOSED_WITHOUT_TLS } from "../client/connection/connection-errors.ts";
 import { hasCertificate } from "../client/connection/credentials.ts";
 import { readCertificates } from "../client/connection/pem-certificates.ts";
+import { plural } from "../core/base/encoding/counts.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
 import { type ClusterFinding, findingOf } from "../core/base/problems.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
@@ -66,7 +67,7 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
     cause,
     ...consequences.map((each) => ({ ...each, remedy: cause.remedy, cause: cause.code })),
   ]);
-  const summary = `${counted(faults, "fault")}, ${counted(warnings, "warning")}`;
+  const summary = `${faults === 0 ? "no faults" : plural(faults, "fault")}, ${warnings === 0 ? "no warnings" : plural(warnings, "warning")}`;
   await printResult(flags, { faults, warnings, findings }, [...lines, summary]);
   if (faults > 0) process.exitCode = EXIT.failed;
 }
@@ -102,10 +103,6 @@ async function awaitBackupChecks(
     return warningsOf(first);
   });
   return (await Promise.all(waits)).flat();
-}
-
-function counted(count: number, thing: string): string {
-  return `${count || "no"} ${thing}${count === 1 ? "" : "s"}`;
 }
 
 /** A member whose port is open gets a second, longer chance, because it may only be slow. */

@@ -9,6 +9,7 @@ import type {
 import { CairnError } from "../client/errors.ts";
 import { ownerOf } from "../client/workers/retry-topics.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { grouped, plural } from "../core/base/encoding/counts.ts";
 import { nullIf } from "../mirror/side.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import type { ResetPlan } from "../terminal/effects/reset-plan.ts";
@@ -16,7 +17,7 @@ import { applyReset, planReset } from "../terminal/effects/resets.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
-import { formatAsJson, grouped, printLines, printNote, printResult } from "../terminal/terminal.ts";
+import { formatAsJson, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import {
@@ -215,7 +216,7 @@ export function drawGroup(
   { name, members, positions }: CountedGroup,
   flags: ClusterFlags = {},
 ): readonly string[] {
-  const count = members.length === 1 ? "1 member" : `${members.length} members`;
+  const count = plural(members.length, "member");
   const names = new Map(members.map(({ id, instance }) => [id, instance || id]));
   const rows = positions.map((position) => {
     const { topic, partition, offset, member } = position;

@@ -1,12 +1,13 @@
 // `cairn mirror`: checks the flags, runs the mirror, and prints what it copied.
 
 import { stopperOf } from "../client/abort-signals.ts";
+import { grouped, plural } from "../core/base/encoding/counts.ts";
 import { DEFAULT_TOPIC, validateTopicName } from "../core/entries/topics.ts";
 import { SYSTEM_CLOCK } from "../mirror/clock.ts";
 import { Mirror } from "../mirror/mirror.ts";
 import type { Mirrored } from "../mirror/session.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, Progress, printNote, printResult, Rate } from "../terminal/terminal.ts";
+import { Progress, printNote, printResult, Rate } from "../terminal/terminal.ts";
 import { connectTo, findTarget, type Target } from "./connect.ts";
 
 export interface MirrorFlags {
@@ -62,7 +63,7 @@ export async function runMirror(flags: MirrorFlags): Promise<void> {
   const partitions = [...totals.values()];
   const [only] = given.topics.join() === DEFAULT_TOPIC && failed.length === 0 ? partitions : [];
   const count = new Set(partitions.map(({ topic }) => topic)).size;
-  const text = `${count === 1 ? "1 topic" : `${count} topics`}, ${grouped(records)} records`;
+  const text = `${plural(count, "topic")}, ${grouped(records)} records`;
   // Scripts for the default topic read its offsets, which `--begin` needs.
   const offsets = only && { from: only.from, end: only.end };
   await print(flags, { ...offsets, records, partitions, failed }, text);

@@ -3,13 +3,13 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { CairnClient, Orphan, ServerStatus } from "../client/client.ts";
+import { plural } from "../core/base/encoding/counts.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { roundedSize } from "../terminal/notation/topic-settings.ts";
 import { Progress, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
-import { counted } from "./topics.ts";
 
 type Offload = NonNullable<ServerStatus["offload"]>;
 
@@ -17,7 +17,7 @@ const POLL_MS = 500;
 const LEADER_ATTEMPTS = 30;
 
 const objectsIn = (count: number, bytes: number) =>
-  `${counted(count, "object")} (${roundedSize(bytes)})`;
+  `${plural(count, "object")} (${roundedSize(bytes)})`;
 
 /** Only the leader knows what waits, and why. */
 async function leaderOf(client: CairnClient, target: Target): Promise<ServerStatus> {

@@ -3,10 +3,11 @@
 import { stopperOf } from "../client/abort-signals.ts";
 import { type CairnClient, CairnError, type ReplayResult } from "../client/client.ts";
 import { originOf } from "../client/dead-letters/letter-headers.ts";
+import { plural } from "../core/base/encoding/counts.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, printResult } from "../terminal/terminal.ts";
+import { printResult } from "../terminal/terminal.ts";
 import { withLeader } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
@@ -126,7 +127,7 @@ function draw(
   const [replayed, skipped, left] = dryRun
     ? ["would replay", "would skip", "would leave"]
     : ["replayed", "skipped", "left"];
-  const letters = (count: number) => `${grouped(count)} dead letter${count === 1 ? "" : "s"}`;
+  const letters = (count: number) => plural(count, "dead letter");
   const lines = Object.entries(result.replayed).map(
     ([topic, count]) => `${replayed} ${letters(count)} to ${topic}`,
   );

@@ -2,9 +2,10 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnError, type ServerStatus } from "../client/client.ts";
+import { grouped } from "../core/base/encoding/counts.ts";
 import { parseTime } from "../core/base/encoding/units.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, Progress, printResult } from "../terminal/terminal.ts";
+import { Progress, printResult } from "../terminal/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";
 import { isRefusal, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";

@@ -2,10 +2,11 @@
 // answer.
 
 import { CairnError, type ServerStatus } from "../client/client.ts";
+import { grouped } from "../core/base/encoding/counts.ts";
 import { EXIT } from "../terminal/exit.ts";
 import { roundedSize } from "../terminal/notation/topic-settings.ts";
 import { drawTable } from "../terminal/table.ts";
-import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
+import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import { type Answer, findingsOf, foldFindings, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";

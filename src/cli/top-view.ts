@@ -1,7 +1,8 @@
 // Formats the screen of `cairn top`: the current state of the cluster and its recent throughput.
 
 import type { GroupRow, TopicRow } from "../console/view/model.ts";
-import { columnsOf, fitted, grouped, paint } from "../terminal/terminal.ts";
+import { grouped, plural } from "../core/base/encoding/counts.ts";
+import { columnsOf, fitted, paint } from "../terminal/terminal.ts";
 
 export interface TopMember {
   readonly name: string;
@@ -106,7 +107,7 @@ function tableOf(
 }
 
 function counted(members: readonly TopMember[], answering: readonly TopMember[]): string {
-  const count = members.length === 1 ? "1 member" : `${members.length} members`;
+  const count = plural(members.length, "member");
   return answering.length === members.length ? count : `${count}, ${answering.length} answer`;
 }
 

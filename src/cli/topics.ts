@@ -1,6 +1,7 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
 import type { TopicDescription, TopicOptions } from "../client/client.ts";
+import { grouped, plural } from "../core/base/encoding/counts.ts";
 import { COMPRESSION_NAME, isUnfinished, kafkaNamesIn, UNLIMITED } from "../core/entries/topics.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
@@ -14,14 +15,7 @@ import {
   timeText,
 } from "../terminal/notation/topic-settings.ts";
 import { drawTable } from "../terminal/table.ts";
-import {
-  formatAsJson,
-  grouped,
-  paint,
-  printLines,
-  printNote,
-  printResult,
-} from "../terminal/terminal.ts";
+import { formatAsJson, paint, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { hintOf, type OutputFlags, quoted } from "./hints.ts";
@@ -40,7 +34,7 @@ export async function runTopicCreate(
     await client.createTopic(name, options);
     return client.describeTopic(name);
   });
-  const count = counted(topic.partitions.length, "partition");
+  const count = plural(topic.partitions.length, "partition");
   await printResult(
     flags,
     topic,
@@ -121,11 +115,7 @@ export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<
 
 /** The topic and the most records that it can have, for the question whether to delete it. */
 export function titleOf(topic: TopicDescription): string {
-  return `the ${isUnfinished(topic) ? "unfinished " : ""}topic ${topic.name} with up to ${counted(offsetsIn(topic), "record")}`;
-}
-
-export function counted(count: number, one: string): string {
-  return `${grouped(count)} ${one}${count === 1 ? "" : "s"}`;
+  return `the ${isUnfinished(topic) ? "unfinished " : ""}topic ${topic.name} with up to ${plural(offsetsIn(topic), "record")}`;
 }
 
 /** Transaction markers, aborted records and compacted ones have offsets too. */
@@ -179,7 +169,7 @@ function offloadingOf(topic: TopicDescription): string[] {
     : "no longer";
   const { offloadSizes: sizes } = topic;
   if (sizes === undefined) return usesStore(topic) ? [`offloads ${when}`] : [];
-  const offloaded = `${roundedSize(sizes.offloadedBytes)} offloaded in ${counted(sizes.objects, "object")}`;
+  const offloaded = `${roundedSize(sizes.offloadedBytes)} offloaded in ${plural(sizes.objects, "object")}`;
   return [
     `offloads ${when}: ${spaceOf(topic, roundedSize)} local, ${offloaded}, ${roundedSize(sizes.waitingBytes)} waiting`,
   ];

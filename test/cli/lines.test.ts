@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { type Destination, formatterOf } from "../../src/cli/records/record-output.ts";
-import { headersOf, type Line, LineSplitter } from "../../src/terminal/notation/lines.ts";
+import { headersOf, type Line, LineSplitter } from "../../src/terminal/lines.ts";
 
 function split(chunks: readonly Uint8Array[], bytesMax = 1 << 20): Line[] {
   const splitter = new LineSplitter(bytesMax);

@@ -9,7 +9,7 @@ import {
   type FormatFlags,
   formatterOf,
 } from "../../src/cli/records/record-output.ts";
-import { LineSplitter } from "../../src/terminal/notation/lines.ts";
+import { LineSplitter } from "../../src/terminal/lines.ts";
 
 const parsed = (flags: InputFlags, text: string) =>
   new LineSplitter(1e6).push(Buffer.from(text)).map(parserOf(flags));

@@ -2,9 +2,9 @@
 // [5.3]. The entries of one leader are one run, so the log of any term follows from where its run
 // begins and which term comes before; no log has to be copied.
 
+import { plural } from "../../../src/core/base/encoding/counts.ts";
 import { type LogIndex, NO_TERM, type NodeId, type Term } from "../../../src/core/base/ids.ts";
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
-import { plural } from "../../observe/format.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { Report } from "../violation.ts";
 

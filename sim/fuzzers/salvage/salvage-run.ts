@@ -4,6 +4,7 @@
 
 import type { ArchivedFile } from "../../../src/api/backup-format/source.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { plural } from "../../../src/core/base/encoding/counts.ts";
 import { millis, NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
@@ -12,7 +13,6 @@ import { storeFile } from "../../../src/core/log/format/file-names.ts";
 import { paddedLength } from "../../../src/core/log/format/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
-import { plural } from "../../observe/format.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { demand } from "../expectations.ts";
 import { Audit, type Report } from "./audit.ts";

@@ -1,9 +1,9 @@
 // Runs plans for the page, in a worker of its own: the simulator and the production code as they
 // are. scripts/page.mjs bundles this file once as it is, and once for each bug of the page.
 
+import { plural } from "../../../src/core/base/encoding/counts.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
-import { plural } from "../../observe/format.ts";
 import { decodePlan, type Plan } from "../../plan/plan.ts";
 import { encodeBriefly } from "../../plan/plan-draft.ts";
 import { DEFAULT_PROFILE, type Profile } from "../../plan/profiles.ts";

@@ -8,6 +8,7 @@ import {
 } from "../../../src/api/service/recording.ts";
 import { InvariantViolation } from "../../../src/core/base/assert.ts";
 import { concat, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { plural } from "../../../src/core/base/encoding/counts.ts";
 import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -16,7 +17,6 @@ import type { NodeEvent, NodeOutput } from "../../../src/core/node/protocol.ts";
 import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
-import { plural } from "../../observe/format.ts";
 import type { ShownNode } from "./story/teller.ts";
 import type { Ending, Request, Timeline } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";

@@ -1,12 +1,13 @@
 // Watches a run and makes the timeline that the page shows.
 
+import { plural } from "../../../src/core/base/encoding/counts.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { NEVER } from "../../../src/core/base/ids.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Call } from "../../clients/history.ts";
-import { listOf, plural } from "../../observe/format.ts";
+import { listOf } from "../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../observe/observer.ts";
 import { Starvation } from "../../observe/starvation.ts";
 import type { PlannedOutsider } from "../../plan/plan.ts";

@@ -68,7 +68,7 @@ class ForeignLock extends Error {
   }
 }
 
-export interface DataLock {
+export interface DataLock extends AsyncDisposable {
   /** Why the lock may miss a process in another container or on another machine; null if it cannot. */
   readonly weakness: string | null;
   release(): Promise<void>;
@@ -84,34 +84,31 @@ export async function lockDataDirectory(directory: string): Promise<DataLock> {
     throw new Error("a data directory needs Linux or macOS: on Windows, use WSL 2 or a container");
   }
   await makeDirectory(directory);
-  const fd = await openAsync(directory, "r");
-  const held: Release[] = [];
+  await using taking = new AsyncDisposableStack();
+  const fd = taking.adopt(await openAsync(directory, "r"), (opened) => closeAsync(opened));
+  const weakness = await takeAll(directory, fd, taking);
+  const held = taking.move();
   let released: Promise<void> | null = null;
-  const releaseAll = async (): Promise<void> => {
-    for (const release of held.reverse()) await release();
-    await closeAsync(fd);
-  };
-  // Once: the descriptor's number may belong to another file by then.
+  // A second call must wait for the first one, which `disposeAsync` would not.
   const release = (): Promise<void> => {
-    released ??= releaseAll();
+    released ??= held.disposeAsync();
     return released;
   };
-  try {
-    return { weakness: await takeAll(directory, fd, held), release };
-  } catch (error) {
-    await release();
-    throw error;
-  }
+  return { weakness, release, [Symbol.asyncDispose]: release };
 }
 
 type Release = () => Promise<void>;
 
 /** Returns the lock's weakness. */
-async function takeAll(directory: string, fd: number, held: Release[]): Promise<string | null> {
+async function takeAll(
+  directory: string,
+  fd: number,
+  held: AsyncDisposableStack,
+): Promise<string | null> {
   const isLinux = process.platform === "linux";
   if (isLinux) {
     const name = `\0cairn-data-${await identityOf(fd)}`;
-    held.push(await taken(directory, name, async () => undefined));
+    held.defer(await taken(directory, name, async () => undefined));
   }
   if (await isLeased(directory)) throw new DataDirectoryInUse(directory, null);
   const lockFile = join(directory, LOCK_FILE);
@@ -123,7 +120,7 @@ async function takeAll(directory: string, fd: number, held: Release[]): Promise<
     );
   }
   try {
-    held.push(await taken(directory, path, () => removeStale(lockFile)));
+    held.defer(await taken(directory, path, () => removeStale(lockFile)));
   } catch (error) {
     if (error instanceof DataDirectoryInUse || error instanceof ForeignLock) throw error;
     return takeLease(directory, held, `${LOCK_FILE} cannot be created (${codeOf(error)})`);
@@ -135,13 +132,17 @@ async function takeAll(directory: string, fd: number, held: Release[]): Promise<
 }
 
 /** A disk that is full or read-only has no lease either, but must still be opened. */
-async function takeLease(directory: string, held: Release[], why: string): Promise<string> {
+async function takeLease(
+  directory: string,
+  held: AsyncDisposableStack,
+  why: string,
+): Promise<string> {
   const remedy = "make sure that no other container or machine uses it, or use a local disk";
   const lease = await Lease.take(directory).catch(codeOf);
   if (lease === null) throw new DataDirectoryInUse(directory, null);
   if (typeof lease === "string")
     return `the data directory is not locked, because ${why} and a lease cannot be written (${lease}): ${remedy}`;
-  held.push(() => lease.release());
+  held.defer(() => lease.release());
   return `the data directory's lock misses a node that is frozen, because ${why}: ${remedy}`;
 }
 

@@ -255,6 +255,10 @@ export class FileDisk implements Disk {
     this.#readThread.release();
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   /** Performs a sync together with the write before it, if that has not begun yet. */
   #maybeJoin(sync: Sync): boolean {
     const waiting = this.#waiting.get(sync.file);

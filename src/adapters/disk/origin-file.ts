@@ -36,23 +36,23 @@ async function markAsOriginal(directory: string): Promise<void> {
   const file = path.join(directory, ORIGIN_FILE);
   const temporary = `${file}.new`;
   await rm(temporary, { force: true });
-  const handle = await open(temporary, "wx", MODE);
-  try {
-    // Some systems report the time of the last change as the birth time.
-    const before = await handle.stat({ bigint: true });
-    await sleep(TICK_MS);
-    await handle.write("\n", 0);
-    const stats = await handle.stat({ bigint: true });
-    // Before Linux 6.17, btrfs can lose the birth time of an fsynced file in a power failure. It
-    // gives each new file a higher inode number, which is enough.
-    const isBtrfs = (await statfs(directory)).type === BTRFS_TYPE;
-    await handle.write(textOf(stats, !isBtrfs && stats.birthtimeNs === before.birthtimeNs), 0);
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await writeMark(temporary);
   await rename(temporary, file);
   await syncDirectory(directory);
+}
+
+async function writeMark(file: string): Promise<void> {
+  await using handle = await open(file, "wx", MODE);
+  // Some systems report the time of the last change as the birth time.
+  const before = await handle.stat({ bigint: true });
+  await sleep(TICK_MS);
+  await handle.write("\n", 0);
+  const stats = await handle.stat({ bigint: true });
+  // Before Linux 6.17, btrfs can lose the birth time of an fsynced file in a power failure. It
+  // gives each new file a higher inode number, which is enough.
+  const isBtrfs = (await statfs(file)).type === BTRFS_TYPE;
+  await handle.write(textOf(stats, !isBtrfs && stats.birthtimeNs === before.birthtimeNs), 0);
+  await handle.sync();
 }
 
 /**

@@ -98,6 +98,10 @@ export class OverlayDisk implements Disk {
     this.#descriptors.clear();
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   async #performed(operation: DiskOperation): Promise<DiskResult> {
     try {
       const files = await this.#all();

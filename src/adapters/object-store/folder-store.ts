@@ -184,7 +184,7 @@ function nullIfMissing(error: unknown): null {
 
 /** Makes the names durable in `from` and in each folder above it, up to `top`. */
 async function syncFolders(from: string, top: string): Promise<void> {
-  const folder = await open(from);
-  await folder.sync().finally(() => folder.close());
+  await using folder = await open(from);
+  await folder.sync();
   if (from.length > top.length) await syncFolders(path.dirname(from), top);
 }

@@ -126,6 +126,10 @@ export class OffloadStore implements ObjectStorePort {
     this.#store.close();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   async #put({ prefix, parts }: Operation<"put">): Promise<StoreResult> {
     // If the file cannot be read, nothing is written.
     const [key = null] = this.#reloadKeys();

@@ -6,7 +6,7 @@ import { type Fault, isFault, malformed } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
 import { isJson, parseScalar, splitArray, splitObject } from "../../terminal/json-text.ts";
-import { BYTE_ORDER_MARK } from "../../terminal/notation/lines.ts";
+import { BYTE_ORDER_MARK } from "../../terminal/lines.ts";
 import { BATCH_RECORDS_MAX, type Format, parseFormat } from "./rest-requests.ts";
 
 /** Fields of a record in a request. The log assigns the offset and the time, so these are ignored. */

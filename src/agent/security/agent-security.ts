@@ -3,6 +3,7 @@
 
 import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import { readRevoked } from "../../client/connection/revocations.ts";
+import { plural } from "../../core/base/encoding/counts.ts";
 import type { Authorizer } from "../../core/ports/authorizer.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -193,7 +194,7 @@ function describePems({ cert, ca }: TlsPems): string {
   const authorities = readCertificates(ca).length;
   if (own === undefined) return "nothing";
   const { name, notAfter } = expiryOf(own, Date.now());
-  const trusted = authorities === 1 ? "1 authority" : `${authorities} authorities`;
+  const trusted = plural(authorities, "authority", "authorities");
   const { size } = readRevoked(ca);
   return `${name} until ${notAfter}, ${trusted}${size === 0 ? "" : `, ${size} revoked`}`;
 }

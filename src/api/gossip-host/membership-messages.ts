@@ -81,12 +81,10 @@ export class RunningQuery implements AsyncIterable<QueryReply> {
   #timeoutMs = 0;
   #isOver = false;
   #wake: () => void = () => undefined;
-  #end: (summary: QuerySummary) => void = () => undefined;
+  readonly #end: (summary: QuerySummary) => void;
 
   constructor() {
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve;
-    });
+    ({ promise: this.ended, resolve: this.#end } = Promise.withResolvers<QuerySummary>());
   }
 
   /** How long the query waits for replies in all. */

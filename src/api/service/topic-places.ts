@@ -1,5 +1,6 @@
 // Translates the topic and partition of a request for the node.
 
+import { setBounded } from "../../core/base/bounded-map.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { murmur2 } from "../../core/base/partitioner.ts";
 import type { NewRecord } from "../../core/entries/record-batch.ts";
@@ -43,8 +44,7 @@ export class AppendPlaces {
   #nextTurn(name: string): number {
     const turns = this.#turns;
     const turn = turns.get(name) ?? 0;
-    if (name.length <= NAME_LENGTH_MAX) turns.set(name, turn + 1);
-    if (turns.size > TURNS_MAX) turns.delete(turns.keys().next().value as string);
+    if (name.length <= NAME_LENGTH_MAX) setBounded(turns, name, turn + 1, TURNS_MAX);
     return turn;
   }
 }

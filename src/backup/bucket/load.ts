@@ -35,13 +35,9 @@ export async function isLogEmpty(directory: string): Promise<boolean> {
     return baseOfStore(name) === null ? indexOfCheckpoint(name) !== null : name !== first;
   });
   if (hasMore || !files.includes(first)) return false;
-  const file = await open(path.join(directory, first));
-  try {
-    const frame = await readFully(file.fd, SEGMENT_HEADER_BYTES, FRAME_HEADER_BYTES);
-    return frame.every((byte) => byte === 0);
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path.join(directory, first));
+  const frame = await readFully(file.fd, SEGMENT_HEADER_BYTES, FRAME_HEADER_BYTES);
+  return frame.every((byte) => byte === 0);
 }
 
 export interface EmptyNode {
@@ -69,21 +65,17 @@ export async function loadBackup(bucket: BackupBucket, node: EmptyNode): Promise
   if (backup.founding !== founding.id) {
     throw new Failure(`${bucket.name} has backups of another cluster: ${backup.founding}`);
   }
-  const disk = new FileDisk({ directory, index: chooseIndex("file").maps });
-  try {
-    const identity = { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
-    const mayCompact =
-      backup.version === 1 && backup.files.some(({ compacts }) => compacts !== false);
-    const joining = {
-      source: bucketSource(bucket, backup),
-      founding,
-      lastTerm: backup.end.term,
-      mayCompact,
-    };
-    const check = new BackupCheck(null, sha256Of);
-    const end = await finish(loadInto(disk, offlineOptions(identity), joining, check));
-    return { time: backup.time, end };
-  } finally {
-    await disk.close();
-  }
+  await using disk = new FileDisk({ directory, index: chooseIndex("file").maps });
+  const identity = { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
+  const mayCompact =
+    backup.version === 1 && backup.files.some(({ compacts }) => compacts !== false);
+  const joining = {
+    source: bucketSource(bucket, backup),
+    founding,
+    lastTerm: backup.end.term,
+    mayCompact,
+  };
+  const check = new BackupCheck(null, sha256Of);
+  const end = await finish(loadInto(disk, offlineOptions(identity), joining, check));
+  return { time: backup.time, end };
 }

@@ -103,20 +103,16 @@ async function* fromArchive(
   if (from > last) return;
   const identity = (await files.manifest())?.identity;
   if (identity === undefined) throw new OfflineLogError("the directory's manifest is corrupt");
-  const disk = new OverlayDisk(files.directory);
-  try {
-    const options = {
-      ...trialOptions(identity, files),
-      mayRepair: () => true,
-      mayRepairOnline: () => true,
-    };
-    const { log, opened } = await OfflineLog.open(disk, options);
-    const after = Math.max(from - 1, log.summary.origin.index) as LogIndex;
-    yield* framesOf(log, { after, last: Math.min(last, opened.base.index) as LogIndex });
-    finish?.(log);
-  } finally {
-    await disk.close();
-  }
+  await using disk = new OverlayDisk(files.directory);
+  const options = {
+    ...trialOptions(identity, files),
+    mayRepair: () => true,
+    mayRepairOnline: () => true,
+  };
+  const { log, opened } = await OfflineLog.open(disk, options);
+  const after = Math.max(from - 1, log.summary.origin.index) as LogIndex;
+  yield* framesOf(log, { after, last: Math.min(last, opened.base.index) as LogIndex });
+  finish?.(log);
 }
 
 export function describeRange({ after, last, only }: ArchiveGap): string {

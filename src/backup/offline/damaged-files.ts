@@ -57,6 +57,10 @@ export class DirectoryFiles implements DamagedFiles {
     this.#open = null;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   async #read(name: string, position: number, length: number): Promise<FrozenBytes> {
     if (this.#open?.name !== name) await this.close();
     this.#open ??= { name, handle: await open(path.join(this.#directory, name), "r") };

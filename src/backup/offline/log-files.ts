@@ -13,6 +13,7 @@ import {
 import { readFully } from "../../adapters/disk/file-transfer.ts";
 import { BACKUP_FILE_NAME } from "../../api/backup-format/files.ts";
 import { type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
+import { plural } from "../../core/base/encoding/counts.ts";
 import { describeError, Failure } from "../../core/base/failure.ts";
 import type { LogIndex, Position } from "../../core/base/ids.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../core/entries/entry.ts";
@@ -34,7 +35,7 @@ import {
 } from "../../core/log/format/segment-header.ts";
 import { StoreScan } from "../../core/log/recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../../core/log/repair/corrupt-entries.ts";
-import { grouped, Progress } from "../../terminal/terminal.ts";
+import { Progress } from "../../terminal/terminal.ts";
 
 const openAsync = promisify(open);
 const closeAsync = promisify(close);
@@ -245,5 +246,5 @@ export function mebibytes(bytes: number): string {
 
 /** "1 file, 2.0 MiB". */
 export function filesAndBytes(files: number, bytes: number): string {
-  return `${grouped(files)} ${files === 1 ? "file" : "files"}, ${mebibytes(bytes)}`;
+  return `${plural(files, "file")}, ${mebibytes(bytes)}`;
 }

@@ -60,16 +60,12 @@ async function write<Filled extends { readonly end: NewEnd }>(
   fill: (log: NewLog) => Promise<Filled>,
   production: ProductionMark | undefined,
 ): Promise<Filled> {
-  const disk = new FileDisk({ directory, index: chooseIndex("file").maps });
-  try {
-    const foundingId = randomBytes(16).toString("hex");
-    const log = await finish(NewLog.open(disk, offlineOptions(identity), foundingId));
-    const filled = await fill(log);
-    await finish(log.end(filled.end));
-    const text = `${JSON.stringify({ ...filled.end.record, production }, null, 2)}\n`;
-    await writeNewFile(path.join(directory, RECORD_FILE), text);
-    return filled;
-  } finally {
-    await disk.close();
-  }
+  await using disk = new FileDisk({ directory, index: chooseIndex("file").maps });
+  const foundingId = randomBytes(16).toString("hex");
+  const log = await finish(NewLog.open(disk, offlineOptions(identity), foundingId));
+  const filled = await fill(log);
+  await finish(log.end(filled.end));
+  const text = `${JSON.stringify({ ...filled.end.record, production }, null, 2)}\n`;
+  await writeNewFile(path.join(directory, RECORD_FILE), text);
+  return filled;
 }

@@ -114,7 +114,7 @@ export async function fillDirectory<Result>(
   // The directory may have been created since a killed attempt.
   if (content === "log" && !isNew && existsSync(path.join(into + UNFINISHED, UNFINISHED)))
     await removeAbandoned(into + UNFINISHED);
-  const lock = content === "log" ? await lockDataDirectory(home) : null;
+  await using _lock = content === "log" ? await lockDataDirectory(home) : null;
   try {
     // An agent may have filled it before the lock was taken.
     if (!isNew) await freeDirectory(into, into, content);
@@ -136,8 +136,6 @@ export async function fillDirectory<Result>(
   } catch (error) {
     await remove(isNew ? home : folder);
     throw error;
-  } finally {
-    await lock?.release();
   }
 }
 
@@ -148,9 +146,9 @@ export async function removeAbandoned(folder: string): Promise<boolean> {
     return false;
   // An empty folder may be a new one, whose process is about to lock it.
   if ((await readdir(folder).catch(() => [])).length === 0) return false;
-  const lock = await lockDataDirectory(folder).catch(() => null);
+  await using lock = await lockDataDirectory(folder).catch(() => null);
   if (lock === null) return false;
-  await remove(folder).finally(() => lock.release());
+  await remove(folder);
   return true;
 }
 

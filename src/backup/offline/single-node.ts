@@ -13,22 +13,18 @@ import { readDirectory, readWhole } from "./salvage/directory.ts";
 
 /** Whether the newest readable checkpoint has one member. Null if there is no checkpoint. */
 export async function isSingleNode(directory: string): Promise<boolean | null> {
-  const files = await DirectoryFiles.open(directory);
-  try {
-    const found = await finish(readDirectory(files));
-    if (found === null) return false;
-    const state = found.checkpoint && decodeCheckpoint(found.checkpoint.state);
-    return state && state.membership.members.length === 1;
-  } finally {
-    await files.close();
-  }
+  await using files = await DirectoryFiles.open(directory);
+  const found = await finish(readDirectory(files));
+  if (found === null) return false;
+  const state = found.checkpoint && decodeCheckpoint(found.checkpoint.state);
+  return state && state.membership.members.length === 1;
 }
 
 /** Whether a node without peers would refuse to start. It changes nothing. */
 export async function isRefused(directory: string, files: DirectoryFiles): Promise<boolean> {
   const decoded = decodeManifest(await finish(readWhole(files, MANIFEST_FILE)));
   if (decoded.kind !== "manifest") return true;
-  const disk = new OverlayDisk(directory);
+  await using disk = new OverlayDisk(directory);
   try {
     const options = { ...offlineOptions(decoded.manifest.identity), preallocateBytes: 0 };
     await OfflineLog.open(disk, options);
@@ -36,8 +32,6 @@ export async function isRefused(directory: string, files: DirectoryFiles): Promi
   } catch (error) {
     if (error instanceof OfflineLogError) return true;
     throw error;
-  } finally {
-    await disk.close();
   }
 }
 

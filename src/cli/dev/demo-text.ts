@@ -5,7 +5,7 @@ import { lstatSync, readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { type Line, LineSplitter } from "../../terminal/notation/lines.ts";
+import { type Line, LineSplitter } from "../../terminal/lines.ts";
 
 export const DEMO_LINES_MIN = 10_000;
 const RECORD_BYTES_MAX = 1024 * 1024;

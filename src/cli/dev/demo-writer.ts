@@ -2,7 +2,7 @@
 // acknowledged offsets and times.
 
 import type { CairnClient } from "../../client/client.ts";
-import type { Line } from "../../terminal/notation/lines.ts";
+import type { Line } from "../../terminal/lines.ts";
 
 /** Lines in flight. The client joins waiting lines into one batch. */
 const LINES_IN_FLIGHT = 64;

@@ -7,9 +7,10 @@ import path from "node:path";
 import { clusterIdOf } from "../../agent/config/member-names.ts";
 import { readTlsFiles } from "../../agent/security/tls-files.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
+import { grouped, plural } from "../../core/base/encoding/counts.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../terminal/signals.ts";
-import { grouped, Output, Progress, paint, printNote } from "../../terminal/terminal.ts";
+import { Output, Progress, paint, printNote } from "../../terminal/terminal.ts";
 import { connectTo, describeCairnError, type Target } from "../connect.ts";
 import { findContradictions, type NodeLog } from "./demo-proof.ts";
 import { type DemoText, findDemoText, readText } from "./demo-text.ts";
@@ -155,9 +156,9 @@ class Demo {
     }
     const { unknownOutcomes, retries, duplicates } = client.counts;
     await this.#say("gap", `${Math.round(writer.longestGapMs)} ms without an acknowledgement`);
-    const unknown = counted(unknownOutcomes, "unknown outcome");
+    const unknown = plural(unknownOutcomes, "unknown outcome");
     const found = `${duplicates} had been appended already, none was appended twice`;
-    const all = counted(retries, "retry", "retries");
+    const all = plural(retries, "retry", "retries");
     await this.#say(
       "doubt",
       `${unknown}, retried with the same sequence: ${found} (${all} in all)`,
@@ -256,8 +257,4 @@ class Demo {
     const line = `${what.padEnd(7)} ${text}`;
     await this.#output.line(colour === null ? line : paint(colour, line, process.stdout));
   }
-}
-
-function counted(count: number, one: string, many = `${one}s`): string {
-  return `${count} ${count === 1 ? one : many}`;
 }

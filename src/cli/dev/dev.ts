@@ -63,18 +63,14 @@ export async function runDev(flags: DevFlags, mainFile: string): Promise<void> {
   const folder = path.dirname(profileFile);
   if (flags.startAgain === true) return startAgain(profileFile);
   refuseForeignProfile(profileFile);
-  const lock = await lockDataDirectory(folder).catch((error: unknown) => {
+  await using _lock = await lockDataDirectory(folder).catch((error: unknown) => {
     throw new CommandError(
       `a development cluster is already running here: ${describeError(error)}`,
     );
   });
-  try {
-    await keepOutOfGit(folder, ["*"]);
-    if (flags.fresh === true) removeData(folder);
-    await runCluster(profileFile, mainFile, flags);
-  } finally {
-    await lock.release();
-  }
+  await keepOutOfGit(folder, ["*"]);
+  if (flags.fresh === true) removeData(folder);
+  await runCluster(profileFile, mainFile, flags);
 }
 
 /** The folder of `cairn init` has production's profile in the same place. */

@@ -14,10 +14,6 @@ export function payloadFields(
   return { payloadBase64: Buffer.from(payload).toString("base64") };
 }
 
-export function plural(count: number, one: string): string {
-  return `${count} ${one}${count === 1 ? "" : "s"}`;
-}
-
 function textOf(payload: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(payload);

@@ -2,11 +2,12 @@
 
 import { RELAY_FACTOR_MAX } from "../../api/gossip-host/membership-messages.ts";
 import type { QueryMessage } from "../../client/client.ts";
+import { plural } from "../../core/base/encoding/counts.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
-import { payloadFields, plural, shownPayload } from "./gossip-text.ts";
+import { payloadFields, shownPayload } from "./gossip-text.ts";
 
 export interface QueryFlags extends ClusterFlags {
   readonly json?: boolean;

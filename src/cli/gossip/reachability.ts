@@ -1,11 +1,11 @@
 // `cairn reachability`: checks that gossip packets reach each member and come back. It sends a ping
 // query and compares the acks with the members that are alive.
 
+import { plural } from "../../core/base/encoding/counts.ts";
 import { EXIT } from "../../terminal/exit.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
-import { plural } from "./gossip-text.ts";
 
 export interface Reachability {
   /** The members that gossip lists as alive. */

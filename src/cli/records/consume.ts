@@ -14,11 +14,12 @@ import {
 import { helpersOf } from "../../client/groups/group-helpers.ts";
 import { findGroup } from "../../client/groups/remote-group.ts";
 import { startsOfLast } from "../../client/reads/last-records.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Place, placeOf } from "../../terminal/notation/place.ts";
-import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
+import { Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import {
   type ClusterFlags,

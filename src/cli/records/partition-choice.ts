@@ -1,9 +1,10 @@
 // Chooses the partition of each record that `cairn produce` appends.
 
 import type { CairnClient } from "../../client/client.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { partitionOfKey } from "../../core/base/partitioner.ts";
 import type { PlacedRecord } from "../../terminal/notation/record-json.ts";
-import { grouped, printWarning } from "../../terminal/terminal.ts";
+import { printWarning } from "../../terminal/terminal.ts";
 import { type PlaceFlags, placeFlagsOf } from "../hints.ts";
 import { MergedKeys } from "./merged-keys.ts";
 

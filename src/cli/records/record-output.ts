@@ -5,7 +5,7 @@ import { EMPTY_BYTES } from "../../core/base/encoding/bytes.ts";
 import { visible, visibleLines } from "../../core/base/encoding/visible-text.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { BYTE_ORDER_MARK, parseLineHeaders } from "../../terminal/notation/lines.ts";
+import { BYTE_ORDER_MARK, parseLineHeaders } from "../../terminal/lines.ts";
 import { jsonOf } from "../../terminal/notation/record-json.ts";
 import { separatorOf, unescaped } from "./escapes.ts";
 

@@ -15,9 +15,10 @@ import { filesAndBytes } from "../../backup/offline/log-files.ts";
 import { stopperOf } from "../../client/abort-signals.ts";
 import type { BackupHead, CairnClient } from "../../client/client.ts";
 import { CairnError } from "../../client/client.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { explainProblem } from "../../core/base/problems.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Output, printNote } from "../../terminal/terminal.ts";
+import { Output, printNote } from "../../terminal/terminal.ts";
 import { backupOf, withConfigFile } from "./config-flags.ts";
 
 export interface BucketFlags extends UploadSettings {

@@ -31,8 +31,8 @@ export async function lockDirectory(directory: string): Promise<DataLock> {
 /** Completes a recovery that was killed while it moved files. Returns whether there was one. */
 export async function completeRecovery(directory: string): Promise<boolean> {
   if (!hasLogFiles(directory)) return false;
-  const lock = await lockDirectory(directory);
-  return completeMoves(directory).finally(() => lock.release());
+  await using _lock = await lockDirectory(directory);
+  return await completeMoves(directory);
 }
 
 /** The files that were moved would count as lost. */

@@ -9,6 +9,7 @@ import {
   withLogFiles,
 } from "../../backup/offline/log-files.ts";
 import { PartitionNames } from "../../backup/offline/partition-names.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import type { LogIndex } from "../../core/base/ids.ts";
 import {
   type EntryHead,
@@ -25,7 +26,7 @@ import { startOffsetIn } from "../../core/state/checkpoint.ts";
 import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { alignColumns } from "../../terminal/table.ts";
-import { grouped, printResult } from "../../terminal/terminal.ts";
+import { printResult } from "../../terminal/terminal.ts";
 
 /** The number of producers that are counted one by one. */
 const PRODUCERS_MAX = 100_000;

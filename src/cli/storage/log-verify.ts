@@ -12,10 +12,11 @@ import { type Checked, checkLog, type Finding } from "../../backup/offline/log-c
 import { filesAndBytes, mebibytes, withLogFiles } from "../../backup/offline/log-files.ts";
 import { recoverCommand } from "../../backup/offline/single-node.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../backup/offline/trial-opening.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { describeRefusal } from "../../core/node/explanations.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, paint, printNote, printResult } from "../../terminal/terminal.ts";
+import { paint, printNote, printResult } from "../../terminal/terminal.ts";
 import { previewLosses } from "./salvage.ts";
 
 export interface VerifyFlags {
@@ -67,15 +68,13 @@ export async function runRepair(directory: string, flags: RepairFlags): Promise<
   await confirm(question, "repair would change the directory", flags);
   const kept = await copyOld(directory, [...unusable, ...checked.opening]);
   printNote(`a copy of the old files is in ${kept}`);
-  const lock = await lockDataDirectory(directory);
-  try {
+  {
+    await using _lock = await lockDataDirectory(directory);
     for (const file of unusable) await unlink(path.join(directory, file));
     const disk = new FileDisk({ directory, index: chooseIndex("auto").maps });
     const { refused } = await openAndClose({ ...options, mayRepair: onlyBodies }, disk);
     await disk.close();
     if (refused !== null) throw new CommandError(describeRefusal(refused));
-  } finally {
-    await lock.release();
   }
   const after = await withLogFiles(directory, "verified", checkLog);
   if (!isWhole(after))

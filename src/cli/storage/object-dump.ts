@@ -18,13 +18,9 @@ import { openStore } from "./offloaded.ts";
 
 export async function dumpObject(given: string, flags: DumpFlags): Promise<void> {
   const { dirname, basename } = isBucketAddress(given) ? path.posix : path;
-  const store = await openStore(dirname(given), given, flags);
-  try {
-    const damage = await printObject(store, basename(given), flags);
-    if (damage.length > 0) throw new CommandError(damage.map((what) => `${given}: ${what}`));
-  } finally {
-    store.close();
-  }
+  using store = await openStore(dirname(given), given, flags);
+  const damage = await printObject(store, basename(given), flags);
+  if (damage.length > 0) throw new CommandError(damage.map((what) => `${given}: ${what}`));
 }
 
 /** Returns what could not be read. */

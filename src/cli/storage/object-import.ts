@@ -11,12 +11,13 @@ import { type ObjectStore, readEach } from "../../backup/offline/stored-objects.
 import { describeGap, type Gap } from "../../backup/rewind/losses.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
 import { equalBytes } from "../../core/base/encoding/bytes.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { bodyOf, type Entry } from "../../core/entries/entry.ts";
 import { recordsOfBody } from "../../core/entries/entry-records.ts";
 import { markTombstones, timeOf } from "../../core/entries/record-batch.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Progress, printResult, printWarning } from "../../terminal/terminal.ts";
+import { Progress, printResult, printWarning } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 import { countOf } from "./entry-lines.ts";
@@ -66,13 +67,9 @@ export async function importObjects(
   if (topic === undefined)
     throw new CommandError("--topic: missing; name the topic that gets the records", EXIT.usage);
   const after = countOf("--after", flags.after ?? "0");
-  const store = await openStore(folder, folder, flags);
-  try {
-    const objects = await findObjects(store, folder, after, allowMissing);
-    return await copyObjects(client, store, objects, { topic, after, allowMissing });
-  } finally {
-    store.close();
-  }
+  using store = await openStore(folder, folder, flags);
+  const objects = await findObjects(store, folder, after, allowMissing);
+  return await copyObjects(client, store, objects, { topic, after, allowMissing });
 }
 
 async function findObjects(

@@ -9,9 +9,10 @@ import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
 import { mebibytes } from "../../backup/offline/log-files.ts";
 import { awaited } from "../../backup/offline/procedure.ts";
 import { describeGap } from "../../backup/rewind/losses.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Progress } from "../../terminal/terminal.ts";
+import { Progress } from "../../terminal/terminal.ts";
 
 export interface StoreFlags {
   readonly offloadKeyFile?: string;

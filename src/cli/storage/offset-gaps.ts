@@ -6,9 +6,9 @@ import {
   type OffsetGaps,
 } from "../../backup/offline/offset-gaps.ts";
 import type { Gap } from "../../backup/rewind/losses.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import type { State } from "../../core/state/state.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped } from "../../terminal/terminal.ts";
 import { wholeNumber } from "../hints.ts";
 
 const INT32_MAX = 2 ** 31 - 1;

@@ -38,17 +38,12 @@ import {
 import { adviseTime, describeLosses, type Losses } from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { Failure } from "../../core/base/failure.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Identity } from "../../core/log/protocol.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import {
-  grouped,
-  Progress,
-  printNote,
-  printResult,
-  printWarning,
-} from "../../terminal/terminal.ts";
+import { Progress, printNote, printResult, printWarning } from "../../terminal/terminal.ts";
 import { checkAlone } from "./alone.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 import { backupOf, flagsOfAgent, withConfigFile } from "./config-flags.ts";

@@ -21,6 +21,7 @@ import {
 import { isRefused } from "../../backup/offline/single-node.ts";
 import { readBackup, suspendedIn } from "../../backup/restore.ts";
 import { STREAM } from "../../backup/tar.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { Failure } from "../../core/base/failure.ts";
 import { DEFAULT_PARTITION, type WallMs } from "../../core/base/ids.ts";
 import { nameOf } from "../../core/entries/cluster-members.ts";
@@ -29,7 +30,7 @@ import type { Identity } from "../../core/log/protocol.ts";
 import { describeOffsets, describeSpan, placeSpans } from "../../core/state/placed-spans.ts";
 import { confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
+import { Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { withConfigFile } from "./config-flags.ts";
 import { checkRoom, describeInPlace, lockDirectory } from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
@@ -44,28 +45,22 @@ const RECORDED_MAX = 1000;
 /** False if the log cannot be salvaged. Nothing is changed or printed then. */
 export async function runSalvage(directory: string, flags: RecoverFlags): Promise<boolean> {
   if (!hasLogFiles(directory)) return false;
-  const lock = await lockDirectory(directory);
-  try {
-    return await withBackup(flags, async (backup) => {
-      const files = await DirectoryFiles.open(directory);
-      return salvage(directory, files, backup, flags).finally(() => files.close());
-    });
-  } finally {
-    await lock.release();
-  }
+  await using _lock = await lockDirectory(directory);
+  return await withBackup(flags, async (backup) => {
+    await using files = await DirectoryFiles.open(directory);
+    return await salvage(directory, files, backup, flags);
+  });
 }
 
 /** What a salvage without a backup would lose. Null if this log cannot be salvaged. */
 export async function previewLosses(directory: string): Promise<readonly string[] | null> {
-  const files = await DirectoryFiles.open(directory);
+  await using files = await DirectoryFiles.open(directory);
   try {
     const plan = await showingProgress("read", files, () => finish(planSalvage(files, null)));
     return typeof plan === "string" ? null : describeLosses(plan);
   } catch (error) {
     if (error instanceof Failure) return null;
     throw error;
-  } finally {
-    await files.close();
   }
 }
 

@@ -4,9 +4,10 @@
 import type { CairnClient, TopicDescription, TopicSettings } from "../../client/client.ts";
 import { helpersOf } from "../../client/groups/group-helpers.ts";
 import type { UnfinishedTopic } from "../../client/unfinished-topic.ts";
+import { grouped } from "../../core/base/encoding/counts.ts";
 import { kafkaBytesMaxOf, MESSAGE_BYTES_MAX } from "../../core/entries/topics.ts";
 import { batchesOf } from "../../mirror/batches.ts";
-import { grouped, Progress } from "../../terminal/terminal.ts";
+import { Progress } from "../../terminal/terminal.ts";
 
 /** Old records may break the rules that their topic had last, so these apply during the copy. */
 const KEEP_ALL = {

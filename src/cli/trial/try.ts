@@ -2,15 +2,15 @@
 
 import { untilOf } from "../../backup/bucket/source.ts";
 import { type CairnClient, CairnError, type TopicDescription } from "../../client/client.ts";
+import { grouped, plural } from "../../core/base/encoding/counts.ts";
 import { isUnfinished } from "../../core/entries/topics.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { roundedSize } from "../../terminal/notation/topic-settings.ts";
 import { drawTable } from "../../terminal/table.ts";
-import { grouped, Progress, printResult } from "../../terminal/terminal.ts";
+import { Progress, printResult } from "../../terminal/terminal.ts";
 import { backupOf, withConfigFile } from "../storage/config-flags.ts";
 import { warnOf } from "../storage/restore.ts";
 import { remindOfLosses, shortfallOf } from "../storage/shortfalls.ts";
-import { counted } from "../topics.ts";
 import { Trial, type TrialFlags } from "./trial.ts";
 
 interface TopicFound {
@@ -47,10 +47,10 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
   const records = topics.reduce((sum, topic) => sum + topic.records, 0);
   const shown = topics.filter(({ name, records }) => name !== "default" || records > 0);
   const summary = [
-    counted(shown.length, "topic"),
-    counted(records, "record"),
-    counted(groups, "group"),
-    counted(users, "user"),
+    plural(shown.length, "topic"),
+    plural(records, "record"),
+    plural(groups, "group"),
+    plural(users, "user"),
   ];
   const { time: until, ...shortfall } = shortfallOf(restored, untilOf(flags.until));
   const facts = {
@@ -126,7 +126,7 @@ function drawTopics(topics: readonly TopicFound[]): string[] {
 
 function ageText(time: string): string {
   const minutes = Math.max(0, Math.round((Date.now() - Date.parse(time)) / 60_000));
-  if (minutes < 120) return counted(minutes, "minute");
+  if (minutes < 120) return plural(minutes, "minute");
   const hours = Math.round(minutes / 60);
-  return hours < 48 ? counted(hours, "hour") : counted(Math.round(hours / 24), "day");
+  return hours < 48 ? plural(hours, "hour") : plural(Math.round(hours / 24), "day");
 }

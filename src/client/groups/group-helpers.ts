@@ -6,6 +6,7 @@ import type { Group } from "../../api/proto/generated/messages.ts";
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { RPC } from "../../api/proto/rpcs.ts";
 import { PROGRESS_SUFFIX, parseRetryTopic, waitingGroupOf } from "../../core/base/dead-letters.ts";
+import { plural } from "../../core/base/encoding/counts.ts";
 import { within } from "../abort-signals.ts";
 import { type Call, callOf } from "../calls.ts";
 import { updateCount } from "../dead-letters/letter-count.ts";
@@ -315,7 +316,7 @@ export class GroupHelpers {
     const next = offsetsIn((await this.#ownerOf(name, until))?.offsets ?? [], name);
     const { partitions } = await this.client.topics.describe(name, until);
     let [count, bytes] = [0, 0];
-    const text = () => `${count} waiting ${count === 1 ? "retry" : "retries"}`;
+    const text = () => plural(count, "waiting retry", "waiting retries");
     for (const [partition, { startOffset, endOffset }] of partitions.entries()) {
       const from = Math.max(startOffset, next[partition] ?? 0);
       if (from >= Math.min(endOffset, endOf(partition))) continue;
@@ -337,7 +338,7 @@ export class GroupHelpers {
     let count = 0;
     for (const [partition, { endOffset }] of progress.letters.partitions.entries())
       count += await progress.countLetters(partition, Math.min(endOffset, endOf(partition)));
-    return count === 0 ? null : `${count} waiting dead letter${count === 1 ? "" : "s"}`;
+    return count === 0 ? null : plural(count, "waiting dead letter");
   }
 
   #hasLetters(name: string, until: Until): Promise<boolean> {

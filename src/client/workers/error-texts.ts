@@ -1,7 +1,7 @@
 // Describes whatever a handler has thrown, for warnings and dead letters. Of an error's other properties,
 // only `code` is kept: those of HTTP clients hold requests with their credentials.
 
-import { inspect, types } from "node:util";
+import { inspect } from "node:util";
 import { CairnError } from "../errors.ts";
 
 /** With the other headers of a dead letter, these stay below DEAD_HEADERS_BYTES_MAX. */
@@ -60,7 +60,7 @@ function causesOf(error: unknown): unknown[] {
 
 function describe(error: unknown): string {
   // Test runners such as Jest have their own class Error.
-  const isError = () => types.isNativeError(error) || error instanceof Error;
+  const isError = () => Error.isError(error) || error instanceof Error;
   return orElse(() => (isError() ? String(error) : inspect(error)), "an unprintable value");
 }
 

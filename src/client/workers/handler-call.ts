@@ -132,10 +132,7 @@ export class HandlerCall {
     }
     const claim = this.#claim();
     const abort = new AbortController();
-    let end: () => void;
-    const ended = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     this.#transaction = { abort, ended };
     const settle = (outcome: Outcome, error?: unknown) => {
       claim.settle(outcome);

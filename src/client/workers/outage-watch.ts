@@ -16,6 +16,7 @@
 // A *tick* is a logical clock for the starts and ends of calls, which real time may be too coarse to
 // order.
 
+import { setBounded } from "../../core/base/bounded-map.ts";
 import { untilAborted } from "../abort-signals.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
 
@@ -127,10 +128,7 @@ export class OutageWatch {
     const [tick, nowMs] = [++this.#tick, this.#clock.now()];
     this.#forgetUnrelated(call);
     this.#failedMs = nowMs;
-    this.#recent.delete(record);
-    this.#recent.set(record, tick);
-    if (this.#recent.size > ASIDE_MAX + 1)
-      this.#recent.delete(this.#recent.keys().next().value as string);
+    setBounded(this.#recent, record, tick, ASIDE_MAX + 1);
     if (history.firstTick <= this.#excusedTick) history.firstTick = tick;
     history.lastTick = tick;
     if (this.#haveManyFailedSince(this.#succeededTick)) {

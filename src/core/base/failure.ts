@@ -20,6 +20,9 @@ export class Failure extends Error {
 
 /** The message of any thrown value, on one line. */
 export function describeError(error: unknown): string {
+  // `using` throws this if both a block and its cleanup fail. Its own message names neither.
+  if (error instanceof SuppressedError)
+    return `${describeError(error.suppressed)}; then ${describeError(error.error)}`;
   const text = error instanceof Error ? error.message : String(error);
   return text.replace(/\s*\n\s*/g, "; ");
 }

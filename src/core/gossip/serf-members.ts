@@ -3,6 +3,7 @@
 // before the member itself is known. Also erases members that departed long ago.
 
 import { assertAtMost } from "../base/assert.ts";
+import { setBounded } from "../base/bounded-map.ts";
 import { after, earlier, earliest, type Instant, NEVER, type NodeId } from "../base/ids.ts";
 import type { UsesBasic } from "./basic-parts.ts";
 import { decodeTags } from "./codec/tags.ts";
@@ -264,12 +265,7 @@ export class SerfMembers {
   }
 
   #remember(now: Instant, intent: Intent): void {
-    this.#early.delete(intent.node);
-    if (this.#early.size >= EARLY_INTENTS_MAX) {
-      const oldest = this.#early.keys().next();
-      if (oldest.done !== true) this.#early.delete(oldest.value);
-    }
-    this.#early.set(intent.node, { intent, receivedAt: now });
+    setBounded(this.#early, intent.node, { intent, receivedAt: now }, EARLY_INTENTS_MAX);
   }
 
   #witnessClocks({ time, eventTime, queryTime }: SerfState): boolean {

@@ -4,6 +4,7 @@
 import { readBatchCall } from "../../client/calls.ts";
 import { type CairnClient, CairnError, type TopicDescription } from "../../client/client.ts";
 import { helpersOf } from "../../client/groups/group-helpers.ts";
+import { grouped, plural } from "../../core/base/encoding/counts.ts";
 import {
   CLUSTER_SETTINGS,
   formatSetting,
@@ -12,7 +13,6 @@ import {
 } from "../../core/entries/cluster-settings.ts";
 import { DEFAULT_TOPIC, type TopicSettings, UNLIMITED } from "../../core/entries/topics.ts";
 import { roundedSize, sizeText, timeText } from "../notation/topic-settings.ts";
-import { grouped } from "../terminal.ts";
 
 type Settings = Partial<TopicSettings>;
 type Partition = TopicDescription["partitions"][number];
@@ -235,7 +235,7 @@ function limitsOf({ cleanup, retentionMs, retentionBytes }: Settings): Limits {
 const compacts = ({ cleanup }: Settings): boolean => cleanup?.includes("compact") === true;
 
 function amountText({ records, bytes }: Amount): string {
-  return `about ${roundedSize(Math.round(bytes))} (up to ${grouped(records)} record${records === 1 ? "" : "s"})`;
+  return `about ${roundedSize(Math.round(bytes))} (up to ${plural(records, "record")})`;
 }
 
 /** Such as "3 minutes", because people take 3m for months. */

@@ -5,9 +5,9 @@ import { type CairnClient, CairnError } from "../../client/client.ts";
 import { findOffsets } from "../../client/groups/group-calls.ts";
 import { helpersOf } from "../../client/groups/group-helpers.ts";
 import { findGroup, offsetsIn } from "../../client/groups/remote-group.ts";
+import { plural } from "../../core/base/encoding/counts.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Place } from "../notation/place.ts";
-import { grouped } from "../terminal.ts";
 import type { ResetPlan } from "./reset-plan.ts";
 
 /** The allowed skew of the clock that gave a time. */
@@ -40,7 +40,7 @@ export async function planReset(
   }
   // Transaction markers and compacted records have offsets too.
   const amount = (count: number) =>
-    count === 0 ? "no records" : `up to ${grouped(count)} record${count === 1 ? "" : "s"}`;
+    count === 0 ? "no records" : `up to ${plural(count, "record")}`;
   const effect = `skips ${amount(skipped)}, and repeats ${amount(repeated)}`;
   return { group, topic, topicId, moves, effect };
 }

@@ -5,7 +5,7 @@ import { BATCH_RECORDS_MAX } from "../../../src/adapters/rest/rest-requests.ts";
 import { parserOf } from "../../../src/cli/records/record-input.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
 import { partitionOfKey } from "../../../src/core/base/partitioner.ts";
-import { type Line, LineSplitter } from "../../../src/terminal/notation/lines.ts";
+import { type Line, LineSplitter } from "../../../src/terminal/lines.ts";
 import { RestCluster } from "./rest-cluster.ts";
 
 const RECORDS = "/topics/t/records";

@@ -16,7 +16,8 @@ const ROUNDS = 200;
 
 /** Comparable: byte arrays of any class as numbers, and without properties that are null. */
 function shown(value: unknown): unknown {
-  if (isFault(value)) return "malformed";
+  // A `Finding` has a code, too, but is only ever a part of another message.
+  if (isFault(value) && value.code === "malformed") return "malformed";
   if (value instanceof Uint8Array) return Array.from(value);
   if (Array.isArray(value)) return value.map(shown);
   if (typeof value !== "object" || value === null) return value;

@@ -1,7 +1,7 @@
 // Keeps account of a search: which faults are due at which points, and which have struck there.
 // Processes that run the same function and differ only in a number share their points.
 
-import { plural } from "../../../observe/format.ts";
+import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import { type AppFault, isTimer, POINTS } from "../app-plan.ts";
 import type { Outcome } from "../app-run.ts";
 import type { Visit } from "../visits.ts";

@@ -4,8 +4,8 @@
 import { setImmediate } from "node:timers/promises";
 import { refuseUnknown } from "../../../../src/client/options.ts";
 import { errorText } from "../../../../src/client/workers/error-texts.ts";
+import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import type { StateMachine } from "../../../../src/core/state/state-machine.ts";
-import { plural } from "../../../observe/format.ts";
 import { warnOfWeakTest } from "../../warnings.ts";
 import { APP_OPTIONS, type AppOptions, type RunSettings, settingsOf } from "../app-options.ts";
 import {

@@ -1,8 +1,9 @@
 // The summary of a simulated run that has ended.
 
+import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import { ruleOf } from "../../../checks/violation.ts";
 import { nodesNamed } from "../../../explain/fact-references.ts";
-import { isFrame, plural } from "../../../observe/format.ts";
+import { isFrame } from "../../../observe/format.ts";
 import type { RunReport } from "../../../run.ts";
 import { nameOf } from "../../../world/server.ts";
 import type { Ending } from "../timeline.ts";

@@ -1,7 +1,8 @@
 // Tells the faults of a simulated run, apart from crashes, pauses and cut links, which the recorder
 // also tells of other protocols.
 
-import { listOf, plural } from "../../../observe/format.ts";
+import { plural } from "../../../../src/core/base/encoding/counts.ts";
+import { listOf } from "../../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../../observe/observer.ts";
 import { FAULT_WORDS } from "../../../observe/summary.ts";
 import type { Plan, PlannedFault, Target } from "../../../plan/plan.ts";

@@ -1,9 +1,10 @@
 // Tells what each turn of a node has changed in Raft: roles, votes, logs and members. It says what
 // it has seen, and does not assume that the node is correct, because the page can add a bug.
 
+import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import { type Membership, nameOf } from "../../../../src/core/entries/cluster-members.ts";
 import type { RaftMessage, RaftStatus } from "../../../../src/core/raft/protocol.ts";
-import { listOf, plural } from "../../../observe/format.ts";
+import { listOf } from "../../../observe/format.ts";
 import { REMOVED, type Trouble } from "../timeline.ts";
 import { KnownLogs } from "./known-logs.ts";
 import { describeEntry, describeRange } from "./message-words.ts";

@@ -1,6 +1,7 @@
 // Describes a cluster that has recovered, from what its nodes have at that moment.
 
-import { listOf, plural } from "../../../observe/format.ts";
+import { plural } from "../../../../src/core/base/encoding/counts.ts";
+import { listOf } from "../../../observe/format.ts";
 import { FAILED_FOR_GOOD, type NodeState, REMOVED } from "../timeline.ts";
 
 export interface NamedState {

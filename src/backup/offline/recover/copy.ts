@@ -4,6 +4,7 @@
 
 import { hasTopicRecords } from "../../../api/backup-format/files.ts";
 import { EMPTY_BYTES } from "../../../core/base/encoding/bytes.ts";
+import { grouped } from "../../../core/base/encoding/counts.ts";
 import { Failure } from "../../../core/base/failure.ts";
 import type { LogIndex, Offset } from "../../../core/base/ids.ts";
 import {
@@ -17,7 +18,7 @@ import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
 import { isFrameOf, isVersionOf } from "../../../core/log/repair/corrupt-entries.ts";
 import { PRODUCERS_MAX } from "../../../core/state/producers.ts";
 import { encodeStateAt, State } from "../../../core/state/state.ts";
-import { grouped, Progress } from "../../../terminal/terminal.ts";
+import { Progress } from "../../../terminal/terminal.ts";
 import { describeTrims, outstanding, trimsOfAll } from "../base-records.ts";
 import type { NewLog } from "../new-log.ts";
 import { OfflineLogError } from "../offline-log.ts";

@@ -3,7 +3,7 @@
 // before it, as Windows writes them. So no record has characters that belong to the file, and
 // `cairn consume` can write the file back.
 
-import { concat } from "../../core/base/encoding/bytes.ts";
+import { concat } from "../core/base/encoding/bytes.ts";
 
 /** How a line ends: with a newline, with the two characters of Windows, or with nothing. */
 export type LineEnd = "lf" | "crlf" | "none";
