@@ -73,7 +73,7 @@ function costOf(stack: readonly string[]): Cost {
   const [leaf = ""] = stack;
   if (stack.some((frame) => V8.test(frame))) return "V8";
   if (leaf.includes("[kernel")) return "kernel";
-  if (/\/crc32c\.js|@node-rs\/crc32/.test(leaf)) return "checksums";
+  if (/\/crc32c\.[jt]s|Crc32c/i.test(leaf)) return "checksums";
   const owner = stack.find((frame) => !frame.includes("/libc.so")) ?? "";
   if (OPENSSL.test(owner) || TLS_WRITE.test(owner)) return "TLS";
   if (leaf.includes("/libc.so")) return "libc";

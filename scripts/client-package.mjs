@@ -27,7 +27,8 @@ function writePackage(folder) {
     writeFileSync(path.join(folder, file), text.replace(/^\/\/# sourceMappingURL.*/m, ""));
     for (const [, name] of text.matchAll(IMPORT)) {
       if (name.startsWith("node:")) continue;
-      if (name.startsWith(".")) files.add(path.join(file, "..", importedBy(file, name)));
+      // Declarations name the source, and mean its declarations.
+      if (name.startsWith(".")) files.add(path.join(file, "..", name.replace(/\.ts$/, ".d.ts")));
       else if (name in whole.dependencies) dependencies[name] = whole.dependencies[name];
       else throw new Error(`${file} imports ${name}, which is no dependency`);
     }
@@ -35,11 +36,7 @@ function writePackage(folder) {
   const { version, license, author, repository, type, engines } = whole;
   const own = { name: "cairnlog-client", description: "The client library of Cairn." };
   const shared = { version, license, author, repository, type, engines };
-  // For TypeScript's `module: commonjs`, which does not read `exports`.
-  const { default: main, types } = exports["."].require;
-  const typesVersions = { "*": { resolver: whole.typesVersions["*"].resolver } };
-  const older = { main, types, typesVersions };
-  const manifest = JSON.stringify({ ...own, ...shared, ...older, exports, dependencies }, null, 2);
+  const manifest = JSON.stringify({ ...own, ...shared, exports, dependencies }, null, 2);
   writeFileSync(path.join(folder, "package.json"), `${manifest}\n`);
   writeFileSync(path.join(folder, "README.md"), README);
   cpSync(path.join(root, "LICENSE"), path.join(folder, "LICENSE"));
@@ -60,12 +57,6 @@ function filesIn(entry) {
   return typeof entry === "string"
     ? [path.normalize(entry)]
     : Object.values(entry).flatMap(filesIn);
-}
-
-/** Declarations name the source or the built file, and mean its declarations. */
-function importedBy(file, name) {
-  if (file.endsWith(".d.cts")) return name.replace(/\.cjs$/, ".d.cts");
-  return name.replace(/\.ts$/, ".d.ts");
 }
 
 const [, , folder] = process.argv;

@@ -1,6 +1,5 @@
-// Copies the declarations that the package's exports reach into dist/types, for ES modules (.d.ts)
-// and for CommonJS (.d.cts). The compiler's own files stay as they are: they are inputs of the next
-// project, so a change would make it compile again.
+// Copies the declarations that the package's exports reach into dist/types. The compiler's own files
+// stay as they are: they are inputs of the next project, so a change would make it compile again.
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 
@@ -19,7 +18,6 @@ export function writeDeclarations(modules) {
     const text = built.replace(/^ +#private;\r?\n/gm, "");
     mkdirSync(path.join(types, stem, ".."), { recursive: true });
     writeFileSync(path.join(types, `${stem}.d.ts`), text);
-    writeFileSync(path.join(types, `${stem}.d.cts`), text.replace(RELATIVE_IMPORT, "$1.cjs"));
     for (const [, name] of text.matchAll(RELATIVE_IMPORT)) {
       const imported = path.join(stem, "..", name);
       if (existsSync(path.join(dist, `${imported}.d.ts`))) stems.add(imported);

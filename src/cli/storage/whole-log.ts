@@ -1,6 +1,6 @@
 // Prepares the process of a command that handles a whole log, also in the container of a small node.
 
-import { maybeUseNativeCrc32c } from "../../adapters/native-crc32c.ts";
+import { useNativeCrc32c } from "../../adapters/native-crc32c.ts";
 import { hostMemory, isSmall } from "../../agent/config/memory-shares.ts";
 import { keepHeapSmall } from "../../agent/heap-size.ts";
 
@@ -12,7 +12,7 @@ const PLANNED_SHARE = 0.5;
 
 /** Collects garbage early if the process has little memory. A command may pause for any time. */
 export function prepareForWholeLog(): void {
-  maybeUseNativeCrc32c();
+  useNativeCrc32c();
   const { bytes } = hostMemory();
   if (isSmall(bytes)) keepHeapSmall(PLANNED_SHARE * bytes, Number.POSITIVE_INFINITY);
 }

@@ -111,13 +111,13 @@ test.each(["small", "large"] as const)(
   { timeout: 600_000 },
   async (size) => {
     expect(await tool("publint", "run", "--strict", tarballs[size])).not.toMatch(/Errors|Warnings/);
-    expect(await tool("attw", tarballs[size])).toContain("No problems found");
+    // CommonJS shares the declarations of the ES modules, which TypeScript allows since 5.8.
+    await tool("attw", "--profile", "esm-only", tarballs[size]);
   },
 );
 
 test.each([
-  ["commonjs", "ts", "js"],
-  ["node16", "cts", "cjs"],
+  ["nodenext", "cts", "cjs"],
   ["node16", "mts", "mjs"],
 ])("TypeScript 5 compiles module %s in a .%s file", async (module, source, built) => {
   write(`main.${source}`, MAIN);
