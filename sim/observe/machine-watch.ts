@@ -3,7 +3,7 @@
 
 import type { NodeId } from "../../src/core/base/ids.ts";
 import {
-  checkNothing,
+  assertNotPromise,
   checkStateMachine,
   type StateMachine,
 } from "../../src/core/state/state-machine.ts";
@@ -48,13 +48,13 @@ export class MachineWatch<M extends StateMachine> implements Observer {
       apply: (head, body, place) => {
         this.#hasChanged = true;
         this.calls.applies++;
-        checkNothing(machine.apply(head, body, place));
+        assertNotPromise(machine.apply(head, body, place));
       },
       snapshot: () => machine.snapshot(),
       restore: (snapshot) => {
         this.#hasChanged = true;
         this.calls.restores++;
-        checkNothing(machine.restore(snapshot));
+        assertNotPromise(machine.restore(snapshot));
       },
     };
   }

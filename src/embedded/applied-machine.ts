@@ -5,8 +5,8 @@ import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../core/base/e
 import { DEFAULT_PARTITION } from "../core/base/ids.ts";
 import { type EntryHead, partitionOf } from "../core/entries/entry.ts";
 import {
+  assertNotPromise,
   checkBytes,
-  checkNothing,
   checkStateMachine,
   type StateMachine,
 } from "../core/state/state-machine.ts";
@@ -31,7 +31,7 @@ export class AppliedMachine implements StateMachine {
   }
 
   apply(head: EntryHead, body: FrozenBytes, place?: Place): void {
-    checkNothing(this.#machine.apply(head, body, place));
+    assertNotPromise(this.#machine.apply(head, body, place));
     if (partitionOf(head) === DEFAULT_PARTITION) this.#endOffset = head.offset + head.count;
   }
 
@@ -43,7 +43,7 @@ export class AppliedMachine implements StateMachine {
   }
 
   restore(snapshot: FrozenBytes): void {
-    checkNothing(this.#machine.restore(snapshot.subarray(OFFSET_BYTES) as FrozenBytes));
+    assertNotPromise(this.#machine.restore(snapshot.subarray(OFFSET_BYTES) as FrozenBytes));
     this.#endOffset = getU64(viewOf(snapshot), 0);
   }
 }

@@ -26,7 +26,7 @@ export interface EmbeddedParts<M> {
   /** True once the node has all that was committed at the call. False if it cannot tell now. */
   catchUp(): Promise<boolean>;
   /** Ends the calls of other clients. */
-  closeDoors(graceMs: number): Promise<void>;
+  closeServers(graceMs: number): Promise<void>;
   /** Frees what the stopped node has held. */
   release(how: Stopped): Promise<void>;
 }
@@ -63,7 +63,7 @@ export class EmbeddedNode<M extends StateMachine | undefined = StateMachine | un
     this.machine = parts.machine;
     this.stopped = parts.stopped.then(async (how) => {
       // The node stopped by itself, so calls in progress cannot finish.
-      if (!this.#isEnding) await this.#closeDoors(0);
+      if (!this.#isEnding) await this.#closeServers(0);
       await parts.release(how);
       return how;
     });
@@ -118,7 +118,7 @@ export class EmbeddedNode<M extends StateMachine | undefined = StateMachine | un
    */
   async stop(): Promise<Stopped> {
     if (!this.#isEnding) {
-      await this.#closeDoors(GRACE_MS);
+      await this.#closeServers(GRACE_MS);
       this.#parts.host.stop();
     }
     return this.stopped;
@@ -129,10 +129,10 @@ export class EmbeddedNode<M extends StateMachine | undefined = StateMachine | un
     return (await this.#parts.catchUp()) && this.status().owesMarkers !== true;
   }
 
-  async #closeDoors(graceMs: number): Promise<void> {
+  async #closeServers(graceMs: number): Promise<void> {
     this.#isEnding = true;
     this.client.destroy();
-    await this.#parts.closeDoors(graceMs);
+    await this.#parts.closeServers(graceMs);
   }
 }
 

@@ -49,7 +49,7 @@ export async function startNode(
 /** The node gets no further turn: it neither hands over leadership nor closes its log. */
 export async function killNode(node: NodeAssembly): Promise<void> {
   await node.release();
-  await node.closeDoors(0);
+  await node.closeServers(0);
 }
 
 /** Frames vanish in both directions while the connections stay open, as behind a broken switch. */

@@ -119,7 +119,7 @@ export class EmbeddedNodes {
         end = resolve;
       }),
       catchUp: () => catchUp(service, process),
-      closeDoors: async () => undefined,
+      closeServers: async () => undefined,
       release: async () => undefined,
     });
     const embedding = { computer, process, node, end };

@@ -140,7 +140,7 @@ export class Trial {
       const target = { addresses: [this.#address], credentials: ofClient, from: "(the copy)" };
       return await withClient(target, {}, use);
     } finally {
-      await node.closeDoors(0);
+      await node.closeServers(0);
       await node.close();
     }
   }

@@ -253,7 +253,7 @@ export function isClientControl(kind: EntryKind): boolean {
 }
 
 /** Whether an entry removes records. It is accepted and written even if the disk is full. */
-export function makesRoom({ kind, control }: Pick<Draft, "kind" | "control">): boolean {
+export function freesSpace({ kind, control }: Pick<Draft, "kind" | "control">): boolean {
   if (control?.kind === "offload") return control.change.kind === "stored";
   return kind === "trim" || (control?.kind === "topic" && control.change.kind === "delete");
 }

@@ -17,7 +17,7 @@
 import { assert, assertOnlyLive } from "../base/assert.ts";
 import { zeros } from "../base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type Position, type WriteId } from "../base/ids.ts";
-import { makesRoom } from "../entries/control.ts";
+import { freesSpace } from "../entries/control.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
@@ -155,7 +155,7 @@ export class LogWriter {
     this.#queue.push({ writeId, ...first, entries, taken: 0 });
     if (hardState !== null) this.#newest = { hardState, writeId };
     // Entries that wait for room may use the reserve now.
-    if (entries.some(makesRoom)) this.#parts.space.retry(false);
+    if (entries.some(freesSpace)) this.#parts.space.retry(false);
     if (hardState !== null && this.#parts.space.isFull) this.#maybeSaveHardState();
     // A truncation or installation may remove the entries that wait for room.
     if (truncateFrom !== null || install !== null) this.#parts.space.retry(false);
@@ -414,7 +414,7 @@ export class LogWriter {
    */
   #urgentIndex(): LogIndex {
     const { options, space } = this.#parts;
-    const isUrgent = (entry: Entry) => makesRoom(entry) || entry.index <= this.#urgentThrough;
+    const isUrgent = (entry: Entry) => freesSpace(entry) || entry.index <= this.#urgentThrough;
     const share = options.reserveRecordBytes ?? Number.POSITIVE_INFINITY;
     let room = Math.max(0, share - space.recordBytesInReserve);
     let index = NO_INDEX;

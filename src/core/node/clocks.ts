@@ -153,11 +153,11 @@ export class Clocks {
 
   /**
    * Whether a client's entry must wait for more clocks. If two of three differ, only the third says
-   * which is right. An entry that `makesRoom` waits no longer than the deadline, because voters with
+   * which is right. An entry that `freesSpace` waits no longer than the deadline, because voters with
    * full disks may need it before they can answer.
    */
-  mustWait(makesRoom: boolean): boolean {
-    return this.deadline !== NEVER || !(this.#isCompared || makesRoom);
+  mustWait(freesSpace: boolean): boolean {
+    return this.deadline !== NEVER || !(this.#isCompared || freesSpace);
   }
 
   /** This machine's wall clock, for the other members; 0 while it is not known. */

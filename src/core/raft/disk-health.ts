@@ -16,7 +16,7 @@ export class DiskHealth {
   #isReportedHung = false;
   #isFull = false;
   /**
-   * When the disk last stopped being full. Before that, writes had to wait for room, so their time
+   * When the disk last stopped being full. Before that, writes had to wait for space, so their time
    * counts from here.
    */
   #fullUntil = 0 as Instant;
@@ -37,7 +37,7 @@ export class DiskHealth {
     return this.#isFull;
   }
 
-  /** A full disk is not hung: its writes wait for room, which a trim can make. */
+  /** A full disk is not hung: its writes wait for space, which a trim can free. */
   setFull(now: Instant, isFull: boolean): void {
     if (this.#isFull && !isFull) this.#fullUntil = now;
     this.#isFull = isFull;

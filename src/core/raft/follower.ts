@@ -178,8 +178,8 @@ export class Follower {
   }
 
   /**
-   * The disk is full, or has room again. The leader must know: it keeps sending entries to a full
-   * disk, because one of them may be the trim that makes room.
+   * The disk is full, or has free space again. The leader must know: it keeps sending entries to a full
+   * disk, because one of them may be the trim that frees space.
    */
   diskRoomChanged(): void {
     if (this.#leader !== null) this.#ackIsDue = true;

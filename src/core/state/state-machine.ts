@@ -45,7 +45,7 @@ export function checkStateMachine(machine: StateMachine): void {
 }
 
 /** Throws when a method that has to do its work at once returned a promise. */
-export function checkNothing(result: unknown): void {
+export function assertNotPromise(result: unknown): void {
   if (typeof (result as { then?: unknown } | undefined | null)?.then !== "function") return;
   throw new Error("it returned a promise, and must have done its work when it returns");
 }

@@ -3,7 +3,7 @@
 
 import { type MemberId, NEVER } from "../../../../src/core/base/ids.ts";
 import { isJoint } from "../../../../src/core/entries/cluster-members.ts";
-import { makesRoom } from "../../../../src/core/entries/control.ts";
+import { freesSpace } from "../../../../src/core/entries/control.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
 import type {
   MembershipTarget,
@@ -154,7 +154,7 @@ export class LeaderTiming {
   #againstDraft(draft: Draft, raft: RaftStatus): (string | null)[] {
     const waiting = this.#known.bytesBetween(raft.commitIndex, raft.lastIndex);
     let bytesMax = this.#known.options.uncommittedBytesMax;
-    if (makesRoom(draft) && draft.isRepeated !== true && waiting > 0) {
+    if (freesSpace(draft) && draft.isRepeated !== true && waiting > 0) {
       const first = this.#known.bytesBetween(raft.commitIndex, raft.commitIndex + 1);
       bytesMax = Math.max(bytesMax, first) + Math.max(bytesMax * TRIM_EXCESS, TRIM_EXCESS_BYTES);
     }

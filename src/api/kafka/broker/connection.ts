@@ -106,8 +106,8 @@ type Outcome = readonly Uint8Array[] | Disconnect;
 interface Running {
   readonly isPipelined: boolean;
   /**
-   * Set if the handler has yielded while it began (slices.ts). Later requests wait, or they would
-   * overtake it.
+   * True if the handler yielded to the event loop before it had submitted all its work (slices.ts). Later
+   * requests then wait, or they would overtake it.
    */
   isSliced: boolean;
   caller: Caller | null;

@@ -142,7 +142,7 @@ export class ChargedReads {
     queued.reservedUntil = after(this.#memory.clock.now(), RESERVED_MAX);
     // In a long queue, every read would begin just before its deadline, and none would finish.
     const deadline = Math.max(queued.deadline, hasWaited ? queued.reservedUntil : 0) as Instant;
-    this.#inFlight.ask(request, deadline, (answer) => this.#hasRead(queued, answer));
+    this.#inFlight.ask(request, deadline, (answer) => this.#onRead(queued, answer));
   }
 
   #again({ request, size }: Queued, places: readonly number[]): FetchRequest {
@@ -154,7 +154,7 @@ export class ChargedReads {
     return { ...single, requestId: this.#inFlight.nextId(), parts, bytesMax };
   }
 
-  #hasRead(queued: Queued, answer: AnswerTo<"fetch-partitions"> | Fault): void {
+  #onRead(queued: Queued, answer: AnswerTo<"fetch-partitions"> | Fault): void {
     const { request, responses, share, places } = queued;
     queued.readId = null;
     if (isFault(answer)) {

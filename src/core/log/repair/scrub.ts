@@ -1,6 +1,7 @@
-// Reads sealed segments again and again, a little at a time, to find corruption while other copies
-// exist. The host decides how much is read and when. Segments that can still be truncated are not
-// read.
+// The scrubber. A disk can corrupt data that nobody reads, and if that happens on each member in turn,
+// the entry is lost. So sealed segments are read again and again, a little at a time, which finds
+// corruption while a peer still has a good copy. The host decides how much is read and when.
+// Segments that can still be truncated are not read.
 
 import type { LogIndex } from "../../base/ids.ts";
 import type { Archive } from "../archive/archive.ts";
@@ -38,10 +39,13 @@ export class Scrub {
   #work: Work | null = null;
   /** Continue with the first segment that begins here or later. */
   #nextBase = 1 as LogIndex;
+  /** The segment seemed damaged, and is read a second time to rule out a passing read error. */
   #isRereading = false;
   /** The disk has failed to read the segment once. */
   #isSecondTry = false;
+  /** A call of `advance` is in progress. */
   #isRunning = false;
+  /** A call of `recheckArchive` is in progress. */
   #isRechecking = false;
   readonly #archived: ArchiveScrub;
   /** A pass reads the segments first, so it misses none that is adopted meanwhile. */

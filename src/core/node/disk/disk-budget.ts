@@ -1,4 +1,4 @@
-// Refuses records while the disks still have room to work (src/core/log/headroom.ts). Every other entry
+// Refuses records while the disks still have space to work (src/core/log/headroom.ts). Every other entry
 // passes, so groups, transactions and settings go on, and a merge can free what is deleted.
 //
 // Followers tell the leader how many bytes they can spare. Records stop for the member with the
@@ -10,7 +10,7 @@ import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "../../base/ids.ts";
 import { keepMembers, nameOf } from "../../entries/cluster-members.ts";
-import { makesRoom } from "../../entries/control.ts";
+import { freesSpace } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogMeasured, LogOutput, SpaceFigures } from "../../log/protocol.ts";
 import type { PeerStatus } from "../../raft/protocol.ts";
@@ -90,7 +90,7 @@ export class DiskBudget implements Duty {
     return (this.#reports.get(peer)?.limitBytes ?? this.#admittedBytes) - this.#admittedBytes;
   }
 
-  /** Whether this leader knows that a member has no room for records. */
+  /** Whether this leader knows that a member has no space for records. */
   isFull(member: MemberId): boolean {
     if (member === this.#context.replica.self) return this.#pressure === "full";
     if (this.#peers.some(({ peer, isFull }) => peer === member && isFull)) return true;
@@ -123,7 +123,7 @@ export class DiskBudget implements Duty {
   }
 
   onControlEntry(head: EntryHead): void {
-    if (makesRoom(head)) this.#hasRemoved = true;
+    if (freesSpace(head)) this.#hasRemoved = true;
   }
 
   onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
@@ -150,7 +150,7 @@ export class DiskBudget implements Duty {
     if (figures === null) return null;
     const left = this.#limitBytes - this.#admittedBytes;
     // An ordinary batch may reach into the headroom, or the last bytes would go to small batches
-    // only. One that is larger than every file needs room for its own copy, too.
+    // only. One that is larger than every file needs space for its own copy, too.
     const cost = bytes + Math.max(0, bytes - figures.largestBytes);
     if (left > 0 && cost <= left + figures.workBytes / 2) {
       this.#admittedBytes += bytes;

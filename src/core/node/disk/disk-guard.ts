@@ -14,7 +14,7 @@ import type { DiskBudget } from "./disk-budget.ts";
 
 /** A disk may return a wrong byte once. After this many failed reads in a row the base is corrupt. */
 const FAILED_READS_MAX = 2;
-/** An idle log does not notice that room has returned, so its warning counts only for this long. */
+/** An idle log does not notice that space has returned, so its warning counts only for this long. */
 const SCARCE_TIME = millis(500);
 const RETRY_SOON: Fault = { code: "overloaded", what: "the disk", retryAfterMs: 50 };
 
@@ -84,11 +84,11 @@ export class DiskGuard implements Duty {
     this.#duties.wake();
   }
 
-  /** Why appends are refused while the disk is full; null while there is room. */
+  /** Why appends are refused while the disk is full; null while there is free space. */
   refusal(handover: PendingHandover): Fault | null {
     const { raft } = this.#replica;
     const { room } = this.#replica.log;
-    // No leader could commit the entry, which would wait until an operator makes room.
+    // No leader could commit the entry, which would wait until an operator frees space.
     if (raft?.isQuorumFull === true) {
       if (room === "full" || raft.status().peers.some(({ isFull }) => isFull))
         return { code: "disk-full" };
@@ -105,14 +105,14 @@ export class DiskGuard implements Duty {
     return refusal !== null && handover.isPending ? RETRY_SOON : refusal;
   }
 
-  /** Takes back an admitted batch that Raft has refused, so that its retries do not use up the room. */
+  /** Takes back an admitted batch that Raft has refused, so that its retries do not use up the space. */
   releaseRecords(bytes: number): void {
     this.#budget.release(bytes);
   }
 
   /**
-   * A trim makes room, so it is accepted on a full disk when it can be written: with the log's
-   * reserve, or because other members have room. A second trim is refused when it could only wait
+   * A trim frees space, so it is accepted on a full disk when it can be written: with the log's
+   * reserve, or because other members have free space. A second trim is refused when it could only wait
    * behind the first. Other entries are no reason: without a reserve they wait for a trim.
    */
   trimRefusal(): Fault | null {

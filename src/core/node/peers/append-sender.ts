@@ -54,10 +54,10 @@ export class AppendSender {
       return;
     }
     const place = { from: { kind: "index", index }, lastIndex, bytesMax } as const;
-    this.#replica.read(now, place, (read, at) => this.#hasRead(at, send, read));
+    this.#replica.read(now, place, (read, at) => this.#onRead(at, send, read));
   }
 
-  #hasRead(now: Instant, send: EntriesSend, read: LogRead): void {
+  #onRead(now: Instant, send: EntriesSend, read: LogRead): void {
     if (!this.#isLed(send)) return;
     if (read.kind === "entries") {
       this.#sendEntries(send, read.entries);

@@ -152,7 +152,7 @@ export class Digests {
     }
   }
 
-  #hasRead(now: Instant, reading: Reading, read: LogRead): void {
+  #onRead(now: Instant, reading: Reading, read: LogRead): void {
     // The log was replaced while it was read.
     if (this.#reading !== reading) return;
     this.#reading = null;
@@ -198,7 +198,7 @@ export class Digests {
     const from = { kind: "index", index } as const;
     const { lastIndex } = claim;
     this.#replica.read(now, { from, lastIndex, bytesMax: this.#readBytes }, (read, then) => {
-      this.#hasRead(then, reading, read);
+      this.#onRead(then, reading, read);
     });
   }
 

@@ -193,7 +193,7 @@ export class Checkpoints {
   applyUpTo(): LogIndex {
     if (this.#paused !== null || this.#awaited !== null) return this.#index;
     const { log, state } = this.#replica;
-    // Entries that wait for room may be waiting for the very checkpoint that they would hold up.
+    // Entries that wait for space may be waiting for the very checkpoint that they would hold up.
     const isNear = log.room !== "full" && log.backlogBytes <= this.#segmentBytesMax / 2;
     const index = isNear ? state.committed.index : this.stableIndex;
     if (index > this.#applicableIndex) this.#applicableIndex = index;

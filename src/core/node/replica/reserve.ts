@@ -1,5 +1,5 @@
-// How much may wait for room when disks are full, and the reserve for it: all uncommitted entries
-// fit into the room that each member keeps back, so that a trim after them can always be written.
+// How much may wait for space when disks are full, and the reserve for it: all uncommitted entries
+// fit into the space that each member keeps back, so that a trim after them can always be written.
 // The log manages the reserve (src/core/log/disk-space.ts).
 
 import { INDEX_SLOT_BYTES } from "../../log/format/index-file.ts";

@@ -1,8 +1,8 @@
 // Tells the log which files it may delete, which follows from committed trims. A full disk may have
-// no room for their entries, so this also tracks the entries and announcements that get it unstuck.
+// no space for their entries, so this also tracks the entries and announcements that get it unstuck.
 
 import { type LogIndex, NO_INDEX, type Offset, type Term } from "../../base/ids.ts";
-import { makesRoom } from "../../entries/control.ts";
+import { freesSpace } from "../../entries/control.ts";
 import type { Entry } from "../../entries/entry.ts";
 import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../../log/retention/trimmed.ts";
 import type { AppendRequest } from "../../raft/follower.ts";
@@ -92,7 +92,7 @@ export class Trims {
   }
 
   /**
-   * The last entry that waits for room on a full disk and blocks the cluster: a new leader's first
+   * The last entry that waits for space on a full disk and blocks the cluster: a new leader's first
    * entry, or a change of the members. Null when there is none.
    */
   get blockedUrgentIndex(): LogIndex | null {
@@ -115,12 +115,12 @@ export class Trims {
     if (this.#freeingIndex > this.#replica.state.end.index) this.#freeingIndex = NO_INDEX;
     for (const entry of entries) {
       if (entry.kind === "noop" || entry.kind === "membership") this.#urgentIndex = entry.index;
-      else if (makesRoom(entry)) this.#freeingIndex = entry.index;
+      else if (freesSpace(entry)) this.#freeingIndex = entry.index;
     }
   }
 
   /**
-   * On a full disk the entry that trims may itself wait for room. The leader therefore sends its
+   * On a full disk the entry that trims may itself wait for space. The leader therefore sends its
    * start offset and the first entry that topics need, and a full log drops what is before them.
    */
   heardLeader(message: AppendRequest): void {

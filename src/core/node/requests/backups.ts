@@ -164,7 +164,7 @@ export class Backups implements Duty {
     this.#session = session;
     this.#touch(now, session);
     this.#pin(next);
-    this.#replica.readBase(now, (read, then) => this.#hasReadBase(then, session, id, read));
+    this.#replica.readBase(now, (read, then) => this.#onBaseRead(then, session, id, read));
     this.#output.notice("info", "backup-began", { lastIndex: cut.index, lastTerm: cut.term });
   }
 
@@ -174,7 +174,7 @@ export class Backups implements Duty {
     return { cut, trimmed: { offset: startOffset, keptFrom } };
   }
 
-  #hasReadBase(now: Instant, session: Session, asked: RequestId, read: LogBase): void {
+  #onBaseRead(now: Instant, session: Session, asked: RequestId, read: LogBase): void {
     if (this.#session !== session || session.asked !== asked) return;
     if (read.kind === "failed") this.#end(read.fault, "base-unreadable");
     else if (read.kind === "part") this.#answerState(now, session, read.bytes);
@@ -201,13 +201,12 @@ export class Backups implements Duty {
       const length = Math.min(bytesMax, checkpoint.stateBytes - position);
       const place = { index: checkpoint.at.index, position, length };
       this.#replica.readBasePart(now, place, (read, then) => {
-        this.#hasReadBase(then, session, requestId, read);
+        this.#onBaseRead(then, session, requestId, read);
       });
     } else if (frames !== null && frames.after < frames.last) {
       const attempt = (at: Instant, left: number) =>
         this.#readFrames(at, frames, bytesMax, (read, then) => {
-          if (left === 0 || !this.#awaitsRepair(read))
-            this.#hasRead(then, session, requestId, read);
+          if (left === 0 || !this.#awaitsRepair(read)) this.#onRead(then, session, requestId, read);
           else
             session.reread = {
               at: after(then, REREAD_AFTER),
@@ -218,7 +217,7 @@ export class Backups implements Duty {
     } else if (next <= cut.index) {
       const from = { kind: "index", index: next } as const;
       this.#replica.read(now, { from, lastIndex: cut.index, bytesMax }, (read, then) => {
-        this.#hasRead(then, session, requestId, read);
+        this.#onRead(then, session, requestId, read);
       });
     } else {
       this.#answer(now, session, { kind: "end" });
@@ -255,7 +254,7 @@ export class Backups implements Duty {
     });
   }
 
-  #hasRead(now: Instant, session: Session, asked: RequestId, read: LogRead): void {
+  #onRead(now: Instant, session: Session, asked: RequestId, read: LogRead): void {
     if (this.#session !== session || session.asked !== asked) return;
     if (read.kind === "failed") {
       const { fault } = read;

@@ -2,8 +2,8 @@
 // partitions, and is answered once: as soon as one of them has records or a fault.
 //
 // A partition at its end costs nothing until an entry for it is committed. Of the others, the first
-// is read alone. It shows how large records are, and so how many partitions the rest of the answer has
-// room for. Those are read side by side, in waves that double, which the disk takes with one trip each.
+// is read alone. It shows how large records are, and so how many more partitions fit into the answer.
+// Those are read concurrently, in waves that double in size. Each wave is one round trip to the disk.
 
 import { assert, assertAtMost, assertOnlyLive } from "../../base/assert.ts";
 import { type Fault, isFault } from "../../base/faults.ts";
@@ -36,20 +36,20 @@ export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
 /** An answer has records of at most this many partitions, which bounds the work of a turn. */
 const READS_MAX = 512;
-/** All fetches together begin a further read of a wave only below this many. The log takes 16. */
+/** With this many reads in progress for all fetches, a wave has only one read. The log runs 16 at once. */
 const SIDE_BY_SIDE_MAX = 12;
-/** On a slow disk, records that were found wait this long for those of further partitions. */
+/** After its first read, a fetch reads further partitions for this long. It bounds the delay on a slow disk. */
 const GATHER = millis(100);
 /** While unanswered fetches hold more than this together, each is answered with what it has. */
 const GATHERED_BYTES_MAX = 16 * 1024 * 1024;
 
 interface Fetch {
   request: FetchRequest;
-  /** By the place of their part in the request; null once they are in an answer. */
+  /** One for each partition of the request, in its order. A slot becomes null when its result is in `results`. */
   readonly slots: (Slot | null)[];
   /** The slots that may have something to report, in the order in which they get their turn. */
   readonly ready: Set<Slot>;
-  /** The places of the parts that have an offloaded block. They outlast the slots of one answer. */
+  /** The numbers of the slots that hold an offloaded block in the cache. The next fetch continues with them. */
   readonly holding: Set<number>;
   /** Waiting slots that need an offloaded block, in the order in which they get one. */
   readonly deferred: Set<Slot>;
@@ -57,13 +57,13 @@ interface Fetch {
   /** The frame bytes in `results`, and the number of partitions that they are from. */
   bytes: number;
   reads: number;
-  /** The offsets that those bytes span. */
+  /** The number of offsets that those bytes span. It gives the average size of a record. */
   records: number;
   /** The reads of the current wave that have not ended. */
   pending: number;
-  /** When those must leave. */
+  /** When the fetch stops reading further partitions, and answers with what it has. */
   dueAt: Instant;
-  /** "cancelled" during a read: it gets what the log finds, but does not wait. */
+  /** A fetch that is "cancelled" during a read still gets the result of that read, but waits for no records. */
   phase: "waiting" | "reading" | "cancelled" | "answered";
 }
 
@@ -241,7 +241,7 @@ export class Fetches {
     );
     let bytesLeft = request.bytesMax - bytes;
     for (const slot of fetch.ready) {
-      // They stay ready, and so come first in the next answer.
+      // The remaining slots stay ready, so they come first in the next answer.
       if (isFull && request.isKept === true) break;
       const found = slot.scan.find();
       const result = this.#look(now, slot, found, "cached");
@@ -256,7 +256,7 @@ export class Fetches {
           scan.part.bytesMax,
           Math.ceil(recordBytes * scan.unreadOf(found)),
         );
-        // An offloaded block counts its bytes as delivered, so they must be sure of their room.
+        // Reading an offloaded block consumes it, so its bytes must not be dropped from a full answer.
         const isAlone = scan.blockState === "held";
         if (wave.length > 0 && (isAlone || expected > bytesLeft)) break;
         wave.push({ slot, found, bytesMax: Math.min(scan.part.bytesMax, bytesLeft) });
@@ -277,7 +277,7 @@ export class Fetches {
     fetch.pending = wave.length;
     this.#pendingReads += wave.length;
     for (const { slot, found, bytesMax } of wave)
-      slot.scan.read(now, found, bytesMax, (read, later) => this.#hasRead(later, slot, read));
+      slot.scan.read(now, found, bytesMax, (read, later) => this.#onRead(later, slot, read));
   }
 
   #look(now: Instant, slot: Slot, found: FoundPartition | Fault, demand: Demand): ScanResult {
@@ -292,8 +292,8 @@ export class Fetches {
   }
 
   /**
-   * Loads blocks while the cache has room, and always one if the fetch has none. The other partitions
-   * wait until a block is finished. True if a slot has become ready instead.
+   * Loads offloaded blocks while the cache has free space, and always one if the fetch holds none. The other
+   * partitions wait until a block is consumed. Returns whether a slot has become ready.
    */
   #loadDeferred(now: Instant, fetch: Fetch): boolean {
     for (const slot of fetch.deferred) {
@@ -306,7 +306,7 @@ export class Fetches {
     return fetch.ready.size > 0;
   }
 
-  #hasRead(now: Instant, slot: Slot, result: ScanResult): void {
+  #onRead(now: Instant, slot: Slot, result: ScanResult): void {
     const { fetch } = slot;
     fetch.pending--;
     this.#pendingReads--;
@@ -324,7 +324,7 @@ export class Fetches {
         entry.kind === "joined" ? entry.partition.count : (entry.partition ?? entry).count;
       this.#gatheredBytes += bytes;
     }
-    // Hidden entries were read, too.
+    // A read counts even if all its entries were hidden, such as those of aborted transactions.
     const hasRead = typeof result === "object" && "entries" in result && result.isHeld !== true;
     if (hasRead && ++fetch.reads === 1) fetch.dueAt = after(now, GATHER);
     // Only the first entry of an answer may exceed its limit.
@@ -355,7 +355,7 @@ export class Fetches {
     if (slots?.delete(slot) === true && slots.size === 0) this.#waiting.delete(id);
   }
 
-  /** True when the request was here. If it waits, it is answered as cancelled. */
+  /** Returns whether the request is a known fetch. One that waits for records is answered as cancelled. */
   maybeCancel(requestId: RequestId): boolean {
     const fetch = this.#open.get(requestId) ?? this.#kept.get(requestId);
     if (fetch === undefined) return false;

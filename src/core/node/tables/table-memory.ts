@@ -35,7 +35,7 @@ export class TableMemory {
     this.#bytesMax = bytesMax;
   }
 
-  /** Makes room for new rows. Returns why there is none; null if there is. */
+  /** Frees space for new rows. Returns why there is none; null if there is. */
   reserve(now: Instant, growth: Growth | null): Fault | null {
     if (growth === null || this.#isAssured(growth)) return null;
     let lacking = this.#findLack(growth);

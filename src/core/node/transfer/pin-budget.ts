@@ -4,7 +4,7 @@
 
 import { assert, assertAtMost } from "../../base/assert.ts";
 import { after, type Instant, type LogIndex, type Micros, millis, NEVER } from "../../base/ids.ts";
-import { makesRoom } from "../../entries/control.ts";
+import { freesSpace } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
@@ -86,7 +86,7 @@ export class PinBudget implements Duty {
   }
 
   onControlEntry(head: EntryHead): void {
-    if (makesRoom(head) && this.#context.replica.log.room === "full") this.#isDisturbed = true;
+    if (freesSpace(head) && this.#context.replica.log.room === "full") this.#isDisturbed = true;
   }
 
   onPinsInTheWay(now: Instant, why: string): void {

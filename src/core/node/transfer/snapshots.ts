@@ -168,11 +168,11 @@ export class Snapshots {
     };
     this.#end(send.to, false);
     this.#sendings.set(send.to, sending);
-    this.#log.readBase(now, (read, then) => this.#hasRead(then, sending, read));
+    this.#log.readBase(now, (read, then) => this.#onRead(then, sending, read));
   }
 
   /** The log has named the base checkpoint, or has read a part of it. */
-  #hasRead(now: Instant, sending: Sending, read: LogBase): void {
+  #onRead(now: Instant, sending: Sending, read: LogBase): void {
     if (this.#sendings.get(sending.send.to) !== sending) return;
     const { name } = sending;
     const isLarge = read.kind === "base" && read.base.stateBytes > this.#options.snapshotBytesMax;
@@ -205,7 +205,7 @@ export class Snapshots {
       else {
         // The answer is from before the pin.
         sending.lease = lease;
-        this.#log.readBase(now, (read, then) => this.#hasRead(then, sending, read));
+        this.#log.readBase(now, (read, then) => this.#onRead(then, sending, read));
       }
       return;
     }
@@ -314,7 +314,7 @@ export class Snapshots {
       const position = sending.next;
       const length = Math.min(partBytes, name.length - position);
       this.#log.readBasePart(now, { index, position, length }, (read, then) => {
-        this.#hasRead(then, sending, read);
+        this.#onRead(then, sending, read);
       });
       sending.next += length;
     }

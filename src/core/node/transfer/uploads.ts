@@ -178,12 +178,12 @@ export class Uploads implements Duty {
       upload.isReading = false;
       if (this.#uploads.get(upload.to) !== upload) return;
       duties.wake();
-      if (upload.sent === sent) this.#hasRead(then, upload, read);
+      if (upload.sent === sent) this.#onRead(then, upload, read);
       else this.#maybeRead(then, upload);
     });
   }
 
-  #hasRead(now: Instant, upload: Upload, read: LogRead): void {
+  #onRead(now: Instant, upload: Upload, read: LogRead): void {
     const { replica, output } = this.#context;
     if (read.kind === "failed") {
       // Delays the refusal, which would overtake the parts in flight. The receiver needs those even if

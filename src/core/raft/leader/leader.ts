@@ -20,7 +20,7 @@ import {
   type WallMs,
 } from "../../base/ids.ts";
 import { isJoint, isVoterIn, type Membership } from "../../entries/cluster-members.ts";
-import { controlDraft, makesRoom } from "../../entries/control.ts";
+import { controlDraft, freesSpace } from "../../entries/control.ts";
 import { type Draft, type Entry, FRAME_HEADER_BYTES, logTimeOf } from "../../entries/entry.ts";
 import type { Tally, VoteReply } from "../candidate.ts";
 import type { WaitingRead } from "../forwarded-reads.ts";
@@ -113,7 +113,7 @@ export class Leader {
   }
 
   /**
-   * Whether so many disks are full that no majority has room. Then only a trim can be committed.
+   * Whether so many disks are full that no majority has free space. Then only a trim can be committed.
    */
   get isQuorumFull(): boolean {
     const own = this.#server.disk.isFull ? 0 : 1;
@@ -156,7 +156,7 @@ export class Leader {
 
   /**
    * Whether no voter has come closer to the next commit for too long (stalls.ts). Full disks are no
-   * reason to step down, because only a leader can commit the trim that makes room.
+   * reason to step down, because only a leader can commit the trim that frees space.
    */
   isStuck(now: Instant): boolean {
     const { log, journal, commitIndex, stalls, transfers, options } = this.#server;
@@ -201,8 +201,8 @@ export class Leader {
 
   propose(proposalId: number, draft: Draft): void {
     const { log, commitIndex, options, transfers } = this.#server;
-    const isTrim = makesRoom(draft);
-    // Entries of earlier terms do not count for a trim: they may be waiting for the room it makes.
+    const isTrim = freesSpace(draft);
+    // Entries of earlier terms do not count for a trim: they may be waiting for the space it frees.
     const from = isTrim ? Math.max(commitIndex, this.#firstIndex - 1) : commitIndex;
     const uncommitted = log.bytesBetween(from as LogIndex, log.lastIndex);
     // Clients repeat trims that wait. These must not use up the excess before the one that helps.

@@ -114,7 +114,7 @@ export class PeerTable {
     return this.reachedByQuorum(own, matchIndexOf) as LogIndex;
   }
 
-  /** Whether a voter waits for room to write the entry at `index`. */
+  /** Whether a voter waits for space to write the entry at `index`. */
   needsFullDisk(index: LogIndex): boolean {
     const { disk, journal } = this.#server;
     if (disk.isFull && journal.durableIndex < index) return true;
@@ -178,7 +178,7 @@ export class PeerTable {
   }
 
   /**
-   * The best successor: preferably a voter that is responsive, has not declined lately and has room
+   * The best successor: preferably a voter that is responsive, has not declined lately and has free space
    * on its disk; among those the one with the longest log. Null if no other voter could lead.
    */
   mostCaughtUp(now: Instant): MemberId | null {
@@ -225,7 +225,7 @@ export class PeerTable {
     return `${unfit.id} ${this.#whyUnfit(unfit.id)}, and the new voters have no majority without it`;
   }
 
-  /** New members are assumed to be complete, and to have room. */
+  /** New members are assumed to be complete, and to have free space. */
   #whyUnfit(id: MemberId): string | null {
     const { self, disk } = this.#server;
     const peer = this.#progress.get(id);

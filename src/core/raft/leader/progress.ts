@@ -65,7 +65,7 @@ export class Progress {
   /** Whether the peer's disk is full, according to its latest acknowledgement. */
   #isFull = false;
   /**
-   * Up to here entries have arrived at the peer, durable or waiting for room on its disk. It only
+   * Up to here entries have arrived at the peer, durable or waiting for space on its disk. It only
    * keeps the pipeline moving, so that a trim can reach a full disk. Invariant: >= matchIndex.
    */
   #arrivedIndex: LogIndex = NO_INDEX;
@@ -185,8 +185,8 @@ export class Progress {
   }
 
   /**
-   * Whether so many bytes wait for room on the peer's disk that no more are sent. Uncommitted entries
-   * do not count: they have their own limit, and the trim that makes room may be the last of them.
+   * Whether so many bytes wait for space on the peer's disk that no more are sent. Uncommitted entries
+   * do not count: they have their own limit, and the trim that frees space may be the last of them.
    */
   #waitsForRoom(log: RaftLog, commitIndex: LogIndex): boolean {
     if (!this.#isFull || commitIndex <= this.#matchIndex) return false;
@@ -271,7 +271,7 @@ export class Progress {
     if (this.#inFlight.length > 0) return false;
     const arrived = this.#arrivedIndex;
     this.#becomeProbe();
-    // Entries that wait for room there have arrived. Sending them again would send nothing new.
+    // Entries that wait for space there have arrived. Sending them again would send nothing new.
     this.#nextIndex = (arrived + 1) as LogIndex;
     return true;
   }
@@ -318,7 +318,7 @@ export class Progress {
   }
 
   /**
-   * The peer's log is durable up to `matchIndex`; entries up to `waitingIndex` wait for room. The
+   * The peer's log is durable up to `matchIndex`; entries up to `waitingIndex` wait for space. The
    * leader is in `round`, and its log begins after `startIndex`. Returns whether matchIndex rose.
    */
   acknowledged(
@@ -355,7 +355,7 @@ export class Progress {
     while ((this.#inFlight[0] ?? index + 1) <= index) this.#inFlight.shift();
     if (this.#nextIndex <= index) this.#nextIndex = (index + 1) as LogIndex;
     if (this.#inFlight.length > 0 || this.#nextIndex === index + 1) return;
-    // Entries that waited for room are being written now, or were lost in a crash. Treat them as
+    // Entries that waited for space are being written now, or were lost in a crash. Treat them as
     // one append in flight; its reply will tell.
     this.#inFlight.push((this.#nextIndex - 1) as LogIndex);
     this.#waitingSince = now;

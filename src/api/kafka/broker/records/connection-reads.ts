@@ -95,7 +95,7 @@ export class ConnectionReads {
     const early: Promise<ReadEarly[]> = answer.then((read) => {
       const found = earlyOf(plan, read);
       if (this.#ahead?.early !== early) return found;
-      // Small entries take several times their bytes. The room may now be overdrawn for a moment.
+      // Small entries take several times their bytes. The space may now be overdrawn for a moment.
       const bytes = memoryOf(found);
       this.#room.aheadBytes -= bytes - this.#ahead.chargedBytes;
       this.#ahead.chargedBytes = bytes;
@@ -160,7 +160,7 @@ function memoryOf(early: readonly ReadEarly[]): number {
   return bytes;
 }
 
-/** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's room. */
+/** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's space. */
 function earlyOf(
   { parts, bytesMax }: Plan,
   answer: AnswerTo<"fetch-partitions"> | Fault,

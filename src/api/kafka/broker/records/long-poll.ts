@@ -119,7 +119,7 @@ export class LongPoll {
     }
   }
 
-  /** Takes what was read ahead. If that leaves much room, the other partitions are read, too. */
+  /** Takes what was read ahead. If that leaves much space, the other partitions are read, too. */
   async #takeEarly(early: readonly ReadEarly[]): Promise<void> {
     if (!this.#call.responses.maybeTake(sizeOf(early, "kafka", this.#taken.bytesMax))) return;
     const byId = new Map<number, Reading | null>();
@@ -151,7 +151,7 @@ export class LongPoll {
     const parts = this.#readings
       .filter((each) => each.records.length === 0 && hasUnread(each))
       .concat(served.filter(hasUnread))
-      // PERF: the others would find no room.
+      // PERF: the others would find no free space.
       .slice(0, 2 * served.length)
       .map((reading) => partOf(reading, reading.bytesMax, false));
     const bytes = parts.reduce((sum, { bytesMax }) => sum + bytesMax, 0);

@@ -1,10 +1,10 @@
-// The steps that records and changes share. A step that does not let a request pass has answered it,
-// or has left it with answers.ts.
+// The steps of admission that batches of records and control entries share. If a step returns null or
+// false, it has answered the request or handed it to answers.ts, so the caller just returns.
 
 import { type Fault, isFault } from "../../../base/faults.ts";
 import type { Instant } from "../../../base/ids.ts";
 import { NO_INDEX } from "../../../base/ids.ts";
-import { makesRoom } from "../../../entries/control.ts";
+import { freesSpace } from "../../../entries/control.ts";
 import type { Draft } from "../../../entries/entry.ts";
 import type { LogRead } from "../../../log/protocol.ts";
 import { type ClientRequest, DEFAULT_PLACE } from "../../../ports/client-requests.ts";
@@ -27,8 +27,8 @@ import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
 
-/** Room is made in small steps, and a large commit of offsets may need several. */
-const ROOM_TRIES = 24;
+/** A full table evicts a few idle rows at a time, and a large commit of offsets may need several rounds. */
+const EVICTIONS_MAX = 24;
 
 export interface AppendParts {
   readonly options: NodeOptions;
@@ -59,18 +59,21 @@ export class Admission {
     this.#answers = answers;
   }
 
-  /** Null unless this node leads, and its disk takes the entry. */
+  /** Returns the leadership to propose with. Refuses the request if this node does not lead, or its disk is full. */
   enter({ requestId, draft }: AppendRequest): Leadership | null {
     const { gate, diskGuard, handover, notLeader } = this.#parts;
     const leadership = gate.enter();
-    const full = makesRoom(draft) ? diskGuard.trimRefusal() : diskGuard.refusal(handover);
+    const full = freesSpace(draft) ? diskGuard.trimRefusal() : diskGuard.refusal(handover);
     const fault = leadership === null ? notLeader() : full;
     if (fault === null) return leadership;
     this.#answers.refuse(requestId, fault);
     return null;
   }
 
-  /** Reads the log for a request. `then` follows only if it may still enter with the same leadership. */
+  /**
+   * Reads the log on behalf of a request. Other turns run during the read, so `then` is called only if this
+   * node still has the same leadership and still accepts the request.
+   */
   read(
     now: Instant,
     leadership: Leadership,
@@ -84,7 +87,7 @@ export class Admission {
     replica.read(now, place, (read, at) => {
       const present = this.#answers.resume(requestId) ? this.enter(request) : null;
       if (present === null) return;
-      if (present === leadership && !clocks.mustWait(makesRoom(draft))) then(read, at);
+      if (present === leadership && !clocks.mustWait(freesSpace(draft))) then(read, at);
       else this.#answers.refuse(requestId, OVERLOADED);
     });
   }
@@ -95,8 +98,8 @@ export class Admission {
     return timestamp === draft.timestamp ? draft : { ...draft, timestamp };
   }
 
-  /** The request's partition after all entries, committed or not; null if it cannot be used. */
-  partitionOf(now: Instant, request: AppendRequest): FoundPartition | null {
+  /** Finds the request's partition, as of the end of the log. Refuses the request if it cannot be used. */
+  findPartition(now: Instant, request: AppendRequest): FoundPartition | null {
     const { replica, declared } = this.#parts;
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
     const found = replica.state.topics.lastPartition(topic, request);
@@ -113,12 +116,12 @@ export class Admission {
     return null;
   }
 
-  /** Whether the state admits the draft as a new entry. A full table first gives up idle rows. */
+  /** Whether the state admits the draft as a new entry. A full table first evicts idle rows. */
   isNew(now: Instant, request: AppendRequest, draft: Draft, { ordinal }: FoundPartition): boolean {
     const { replica, expiry, memory, keySpace } = this.#parts;
     const { requestId } = request;
     let admission = replica.state.admit(draft, request);
-    for (let left = ROOM_TRIES; left > 0 && admission.kind === "refused"; left--) {
+    for (let left = EVICTIONS_MAX; left > 0 && admission.kind === "refused"; left--) {
       if (!expiry.makeRoom(now, admission.fault)) break;
       admission = replica.state.admit(draft, request);
     }

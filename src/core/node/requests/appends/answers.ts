@@ -38,7 +38,7 @@ export class AppendAnswers {
   readonly #notLeader: () => Fault;
   /** Requests that wait for the clocks or for a read. Nothing of them is in the log. */
   readonly #suspended = new Set<RequestId>();
-  /** Proposed, without a verdict. A change of a transaction has the epoch for its answer. */
+  /** Proposals that await Raft's verdict. For a change of a transaction, the value is the epoch to answer with. */
   readonly #proposed = new Map<RequestId, ProducerEpoch | undefined>();
   readonly #waiters = new Map<RequestId, Waiter>();
 
@@ -82,7 +82,7 @@ export class AppendAnswers {
     return isProposed;
   }
 
-  /** The answer has the epoch that this entry has left. A later one may be another producer's. */
+  /** Saves the producer's epoch right after this entry. By the commit, another producer may have raised it. */
   #noteProducer(requestId: RequestId, id: string): void {
     const holder = this.#replica.state.transactions.latest(id);
     if (holder !== null)
@@ -141,8 +141,8 @@ export class AppendAnswers {
   }
 
   /**
-   * A majority confirms each refusal that rests on the state. A deposed leader lacks the latest
-   * topics, epochs and sequences, so it would stop a healthy producer.
+   * Refuses a request because of the state, once a quorum has confirmed that this node still leads. A deposed
+   * leader lacks the latest topics, epochs and sequences, so its refusal could stop a healthy producer.
    */
   refuseAsLeader(now: Instant, requestId: RequestId, { fault, dependsOn }: TopicRefusal): void {
     const { state, raft } = this.#replica;
@@ -187,7 +187,7 @@ export class AppendAnswers {
     }
   }
 
-  /** Entries that requests wait for may be committed or not. */
+  /** Refuses all requests that wait. The next leader may still commit the entries that they waited for. */
   leadershipLost(): void {
     for (const [requestId, { lost }] of this.#waiters) this.refuse(requestId, lost);
     this.#waiters.clear();

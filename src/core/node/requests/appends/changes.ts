@@ -21,7 +21,7 @@ export class ChangeAdmission {
   }
 
   request(now: Instant, leadership: Leadership, request: AppendRequest): void {
-    const found = this.#admission.partitionOf(now, request);
+    const found = this.#admission.findPartition(now, request);
     if (found === null) return;
     // The format of a trim of partition 0 has no first kept entry.
     if (request.draft.kind !== "trim" || found.id === DEFAULT_PARTITION) {
@@ -30,7 +30,7 @@ export class ChangeAdmission {
     }
     this.#findKept(now, leadership, request, found, (keptFrom, then) => {
       // The partition may have changed during the read.
-      const present = this.#admission.partitionOf(then, request);
+      const present = this.#admission.findPartition(then, request);
       if (present !== null) this.#admit(then, leadership, request, { ...present, keptFrom });
     });
   }

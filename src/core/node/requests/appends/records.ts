@@ -1,4 +1,4 @@
-// Admits a batch of records. PERF: nearly every request takes this way.
+// Admits a batch of records. PERF: nearly every request takes this path.
 
 import { type Fault, isFault } from "../../../base/faults.ts";
 import type { Instant } from "../../../base/ids.ts";
@@ -36,7 +36,7 @@ export class RecordAdmission {
       this.#admit(now, leadership, request);
       return;
     }
-    const found = this.#admission.partitionOf(now, request);
+    const found = this.#admission.findPartition(now, request);
     if (found === null) return;
     const stamped = this.#admission.stamped(now, draft);
     const originals = this.#parts.replica.state.possibleOriginals(topic, stamped);
@@ -47,7 +47,7 @@ export class RecordAdmission {
     const { offloading, diskGuard, handover } = this.#parts;
     const { requestId } = request;
     const stamped = this.#admission.stamped(now, request.draft);
-    const found = this.#admission.partitionOf(now, request);
+    const found = this.#admission.findPartition(now, request);
     if (found === null) return;
     const draft = draftIn(stamped, found.id, found.endOffset, found.keptFrom, false);
     if (this.#mayHaveOvertaken(now, request, draft)) {
@@ -55,18 +55,18 @@ export class RecordAdmission {
       return;
     }
     if (!this.#admission.isNew(now, request, draft, found)) return;
-    const noRoom =
+    const noSpace =
       offloading.refusalFor(found.topicId) ??
       diskGuard.admitRecords(now, draft.bytes.length, handover);
-    if (noRoom !== null) this.#answers.refuse(requestId, noRoom);
+    if (noSpace !== null) this.#answers.refuse(requestId, noSpace);
     else if (!this.#answers.propose(now, leadership, requestId, draft, found))
       diskGuard.releaseRecords(draft.bytes.length);
   }
 
   /**
-   * A retry by key must reach its original, even if partitions were added since. Each partition has
-   * its own sequences, so only the body tells the original from another batch. Without an original,
-   * the batch goes to the partition `ordinal`.
+   * Chooses the partition of a batch that is placed by its key. A retry must go where its original went,
+   * even if the key hashes to another partition now. Each partition has its own sequence numbers, so each
+   * candidate's body is read and compared. If none is the original, the batch goes to `ordinal`.
    */
   #place(
     now: Instant,
@@ -93,9 +93,10 @@ export class RecordAdmission {
   }
 
   /**
-   * An unknown producer that does not begin at sequence 0 has usually expired, and may go on. But after
-   * a failover its first batch may still wait at the old leader, and could never be stored behind this
-   * one. A transaction does not wait: it would time out, and can be aborted instead.
+   * Whether this batch may have overtaken an earlier one of its producer. An unknown producer that does not
+   * begin at sequence 0 has usually expired, and may resume. But after a failover its first batch may still
+   * wait at the old leader. If this one were stored, the retry of that batch would be refused for good.
+   * A batch of a transaction is not delayed, because the transaction would time out, and can be aborted.
    */
   #mayHaveOvertaken(
     now: Instant,
@@ -136,8 +137,8 @@ export class RecordAdmission {
   }
 
   /**
-   * A retry of a batch that is in the log needs no time, so it is not held. A held request is refused
-   * when the leadership ends, although that batch may still be committed.
+   * Answers the retry of a batch that is in the log, which needs no timestamp and so no clocks. If it were
+   * held, a loss of leadership would refuse it as "not stored", although its original may still commit.
    */
   maybeTakeRetry(request: AppendRequest): boolean {
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
