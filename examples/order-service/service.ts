@@ -22,7 +22,9 @@ const statuses = client.topic("order-status", {
 });
 await client.createTopic(orders, { partitions: 3, ifMissing: true });
 await client.createTopic(statuses, { settings: { cleanup: "compact" }, ifMissing: true });
-const table = await client.table(statuses);
+const table = await client.table(statuses, {
+  onInvalid: (error) => console.error(`left out: ${error.message}`),
+});
 
 // Both steps are safe to repeat. An order that fails the schema becomes a dead letter at once, and
 // while the database is down, the others wait.

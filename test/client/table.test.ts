@@ -58,6 +58,9 @@ test("a table is complete when it resolves, reads like a Map, and tells of chang
   for (const value of [5, 6, null, null])
     await table.waitFor(await topic.append([{ key: "k7", value }]));
   stop();
+  const [{ partition, offset }] = await topic.append([{ key: "k7", value: 8 }]);
+  await table.waitFor([{ partition, offset }]); // as REST answers
+  expect(table.get("k7")).toBe(8);
   await topic.append([{ key: "k7", value: 7 }]);
   await table.waitFor();
   expect(table.get("k7")).toBe(7);

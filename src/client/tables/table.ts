@@ -23,6 +23,9 @@ export interface TableOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Where records were appended. REST names each record's place, and so gives no `count`. */
+type AppendedPlace = Pick<PartitionAppend, "partition" | "offset"> & { readonly count?: number };
+
 /** A change of one key of a table. */
 export interface TableChange<Value, Key = string> {
   /** The key. */
@@ -126,7 +129,7 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
    * table.close();
    * ```
    */
-  async waitFor(appended?: readonly PartitionAppend[], options: CallOptions = {}): Promise<void> {
+  async waitFor(appended?: readonly AppendedPlace[], options: CallOptions = {}): Promise<void> {
     const { signal } = callOptions("waitFor", options);
     const ranges = appended === undefined ? null : toRanges(appended);
     await this.#copies.waitFor(ranges, signal);
@@ -182,11 +185,11 @@ function readValue({ value, error }: Row): unknown {
   return value;
 }
 
-function toRanges(appended: readonly PartitionAppend[]): PartitionRange[] {
+function toRanges(appended: readonly AppendedPlace[]): PartitionRange[] {
   if (!Array.isArray(appended)) throw wrong("waitFor", "the result of an append", appended);
   return appended.map((each) => {
     const from = count("waitFor: offset", each?.offset);
-    const end = from + count("waitFor: count", each.count);
+    const end = from + count("waitFor: count", each.count ?? 1);
     return { partition: count("waitFor: partition", each.partition), from, end };
   });
 }
