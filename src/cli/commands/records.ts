@@ -109,9 +109,7 @@ export function addMirror(root: Command): void {
   root
     .command("mirror")
     .summary("copy the records of one cluster to another")
-    .description(
-      "Copy topics of one cluster to another, each record once. Resumes where it stopped.",
-    )
+    .description("Copy topics to another cluster, each record once. Resumes where it stopped.")
     .option("--from <LIST>", "members of the source: host:port,...")
     .option("--to <LIST>", "members of the target: host:port,...")
     .option("--from-profile <FILE>", "profile of the source")
