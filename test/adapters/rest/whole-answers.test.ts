@@ -69,7 +69,7 @@ describe("a read", () => {
 
   test("that fails midway ends with the error", async () => {
     const cluster = await start(2500);
-    const fail = async () => ({ kind: "fault", fault: { code: "deadline-exceeded" } });
+    const fail = async () => ({ code: "deadline-exceeded" });
     const error = { reason: "DEADLINE_EXCEEDED" };
     afterFirstFetch(cluster, fail);
     expect((await cluster.get(RECORDS)).lines.at(-1)).toMatchObject({ error });
