@@ -6,7 +6,12 @@
 // Control never returns to the event loop of Node.js, so no other code sees the replaced globals.
 
 import type { Prng } from "../../src/core/base/prng.ts";
-import { drawUuid, outOfReach, poisonGlobals, replaceGlobal } from "../observe/determinism-guard.ts";
+import {
+  drawUuid,
+  outOfReach,
+  poisonGlobals,
+  replaceGlobal,
+} from "../observe/determinism-guard.ts";
 import type { Timeline } from "../world/timeline.ts";
 
 const START_MS = Date.UTC(2030, 0);
@@ -149,4 +154,5 @@ export class EventLoop {
     return timer;
   }
 
-  /** Version 4 of RFC 9562. */}
+  /** Version 4 of RFC 9562. */
+}

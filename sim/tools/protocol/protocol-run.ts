@@ -5,7 +5,7 @@ import { refuseUnknown } from "../../../src/client/options.ts";
 import type { DiskOperation } from "../../../src/core/base/disk.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
-import { withDeterminismGuard, drawUuid, replaceGlobal } from "../../observe/determinism-guard.ts";
+import { drawUuid, replaceGlobal, withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
 import { runWatcher } from "../../observe/run-watch.ts";
 import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";
