@@ -84,7 +84,7 @@ function refuseIgnoredFlags(command: Command): void {
 export function makeCommand(): Command {
   const rare = (flags: string, what: string) => new Option(flags, what).hideHelp();
   const command = new Command(SIM_COMMAND)
-    .description("Runs a simulated cluster with random faults, and checks it.")
+    .description("Runs and checks a simulated cluster with faults. Also: shrink, mirror.")
     .option("--seed <name>", "run this seed (any text; random by default)", parseSeed)
     .option("--seeds <count>", "run the fuzzers, then this number of seeds", parseCount)
     .addOption(rare("--from <seed>", "the first seed of --seeds").argParser(parseWhole).default(1))
@@ -133,8 +133,7 @@ export function makeCommand(): Command {
 
 const EXAMPLE = `Example:
   ${SIM_COMMAND} --seed 42
-  ${SIM_COMMAND} shrink --seed 42    # make a failing plan small
-  ${SIM_COMMAND} mirror --seeds 20   # the mirror between two clusters`;
+  ${SIM_COMMAND} shrink --seed 42    # make a failing plan small`;
 
 const EXITS =
   "0 pass, 1 safety, 2 liveness, 3 crash, 4 unknown (the run proves nothing),\n" +
