@@ -9,7 +9,7 @@ import path from "node:path";
 
 import type { Client } from "@grpc/grpc-js";
 import { encodeProduceRequest } from "../src/api/proto/log-v1.ts";
-import { Progress } from "../src/terminal/terminal.ts";
+import { ProgressBar } from "../src/terminal/terminal.ts";
 import { measureLibrary } from "./client-library.ts";
 import {
   type Bed,
@@ -101,7 +101,7 @@ export async function runClusterBench(size: Size, only: readonly string[] | null
     isBeside: true,
   };
   const total = parts.reduce((sum, [, { steps }]) => sum + steps(sizes), 0);
-  const progress = new Progress("cluster", total, 0);
+  const progress = new ProgressBar("cluster", total, 0);
   let done = 0;
   const hasEtcd = ["unary", "consume", "failover"].some((name) => names.includes(name));
   try {
@@ -175,7 +175,7 @@ export async function runAgainst(
     isBeside: false,
   };
   const each = parts.reduce((sum, [, { steps }]) => sum + steps(sizes), 0);
-  const progress = new Progress("cluster", 2 * rounds * each, 0);
+  const progress = new ProgressBar("cluster", 2 * rounds * each, 0);
   let done = 0;
   const step = (note: string) => progress.update(++done, note);
   const compare = async (beds: readonly Bed[]): Promise<Row[]> => {

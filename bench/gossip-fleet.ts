@@ -9,7 +9,7 @@ import type { Prng } from "../src/core/base/prng.ts";
 import { Gossip } from "../src/core/gossip/gossip.ts";
 import type { Incarnation } from "../src/core/gossip/messages.ts";
 import type {
-  GossipEvent,
+  GossipInput,
   GossipOutput,
   GossipProfile,
   GossipRequestId,
@@ -158,7 +158,7 @@ export class GossipFleet {
     return this.#requests as GossipRequestId;
   }
 
-  #turn(member: FleetMember, event: GossipEvent): void {
+  #turn(member: FleetMember, event: GossipInput): void {
     const { gossip } = member;
     const now = this.now;
     gossip.step(now, event);
@@ -222,24 +222,24 @@ export class GossipFleet {
     member.streams.set(streamId, theirs);
     target.streams.set(id, mine);
     const { address: peer } = member;
-    const opened: GossipEvent = { kind: "stream-opened", streamId: id, peer, dialed: false };
+    const opened: GossipInput = { kind: "stream-opened", streamId: id, peer, dialed: false };
     this.#leave(member, theirs, opened, ONE_WAY_MAX);
-    const dialed: GossipEvent = { kind: "stream-opened", streamId, peer: to, dialed: true };
+    const dialed: GossipInput = { kind: "stream-opened", streamId, peer: to, dialed: true };
     this.#leave(member, mine, dialed, 2 * ONE_WAY_MAX);
   }
 
   /** Streams always have the longest latency, which keeps their events in order. */
-  #toOther(member: FleetMember, streamId: StreamId, tell: (id: StreamId) => GossipEvent): void {
+  #toOther(member: FleetMember, streamId: StreamId, tell: (id: StreamId) => GossipInput): void {
     const end = member.streams.get(streamId);
     if (end !== undefined) this.#leave(member, end, tell(end.id), ONE_WAY_MAX);
   }
 
   /** A slow member sends when its delay is over. */
-  #leave(from: FleetMember, to: End, event: GossipEvent, way: number): void {
+  #leave(from: FleetMember, to: End, event: GossipInput, way: number): void {
     this.#arrive(to, event, Math.max(0, from.heldUntil - this.now) + way);
   }
 
-  #arrive(to: End, event: GossipEvent, span: number): void {
+  #arrive(to: End, event: GossipInput, span: number): void {
     this.timeline.after(span, () => {
       const { member, life } = to;
       if (!member.isUp || member.life !== life) return;

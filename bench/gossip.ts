@@ -5,7 +5,7 @@
 
 import { millis } from "../src/core/base/ids.ts";
 import { LAN_PROFILE } from "../src/core/gossip/profiles.ts";
-import { Progress } from "../src/terminal/terminal.ts";
+import { ProgressBar } from "../src/terminal/terminal.ts";
 import {
   type Detection,
   type FalseFailures,
@@ -61,7 +61,7 @@ interface SlowResults {
 export async function runGossipBench(quick: boolean): Promise<Row[]> {
   const effort = quick ? QUICK : USUAL;
   const work = workOf(effort);
-  const progress = new Progress("gossip", work.total);
+  const progress = new ProgressBar("gossip", work.total);
   const bySize: [number, SizeResults][] = [];
   for (const size of effort.sizes) {
     const tick = () => {

@@ -5,7 +5,7 @@ import { fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 import { certificateFolder } from "../src/cli/dev/local-cluster.ts";
-import { Progress } from "../src/terminal/terminal.ts";
+import { ProgressBar } from "../src/terminal/terminal.ts";
 import { type Bed, onBed } from "./cluster-bed.ts";
 import { COSTS, checkPerf, NODE_FLAGS, profiled, removeSymbolMaps } from "./perf.ts";
 import { LOADS, type LoadOrder } from "./profiled-client.ts";
@@ -33,7 +33,7 @@ async function profileAll(bed: Bed, warmUpMs: number, measuredMs: number): Promi
   const follower = bed.cairn.pids.find((pid) => pid !== leader) ?? 0;
   const pids = { leader, follower, client: client.pid ?? 0 };
   const loads = Object.keys(LOADS);
-  const progress = new Progress("profile", loads.length, 0);
+  const progress = new ProgressBar("profile", loads.length, 0);
   const rows: Row[] = [];
   try {
     for (const [done, load] of loads.entries()) {

@@ -2,7 +2,7 @@
 // partitions, at their limits. Nothing else runs during a step, so each must stay well below an election timeout.
 
 import { soloGate } from "../sim/fuzzers/solo-log.ts";
-import type { Call } from "../src/api/kafka/broker/handler.ts";
+import type { KafkaCall } from "../src/api/kafka/broker/handler.ts";
 import { METADATA_HANDLERS } from "../src/api/kafka/broker/metadata.ts";
 import { StatusHistory } from "../src/api/kafka/broker/status-history.ts";
 import { Metadata } from "../src/api/kafka/protocol/cluster-apis.ts";
@@ -156,7 +156,7 @@ async function metadataStepMs(
     software: "",
     clock,
     history: new StatusHistory({ service, clock } as never),
-  } as unknown as Call;
+  } as unknown as KafkaCall;
   const asked = named?.map(({ name }) => ({ name, topicId: NO_UUID })) ?? null;
   encodeResponse<Api>(
     Metadata,

@@ -19,7 +19,7 @@ import { controlDraft } from "../src/core/entries/control.ts";
 import { headOf } from "../src/core/entries/entry.ts";
 import { TOPIC_SETTINGS } from "../src/core/entries/topics.ts";
 import { encodeStateAt, State } from "../src/core/state/state.ts";
-import { Progress } from "../src/terminal/terminal.ts";
+import { ProgressBar } from "../src/terminal/terminal.ts";
 import { type ArchiveSizes, filesIn, fill, MIB, mibOf, onCluster, settled } from "./archive/bed.ts";
 import { measureHistory, measureNewMember } from "./archive/copies.ts";
 import { measureManyEntries } from "./archive/entries.ts";
@@ -140,7 +140,7 @@ function measureMergedReads(sizes: ArchiveSizes, quick: boolean): Promise<Row[]>
 async function measureMany(quick: boolean): Promise<readonly Row[]> {
   const rounds = quick ? 1 : 5;
   const many = quick ? 10_000 : 100_000;
-  const progress = new Progress("topics", COUNTS.length + 6 * rounds + 4, 0);
+  const progress = new ProgressBar("topics", COUNTS.length + 6 * rounds + 4, 0);
   let done = 0;
   const step = (note: string) => progress.update(++done, note);
   try {

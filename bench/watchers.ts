@@ -6,8 +6,8 @@ import pino from "pino";
 import { LogWatcher, MetricsWatcher, TraceWatcher } from "../src/adapters/grpc/call-watchers.ts";
 import {
   beginWatches,
+  type CallConnection,
   type CallWatcher,
-  type Connection,
   within,
 } from "../src/adapters/grpc/grpc-interceptor.ts";
 import { Metrics } from "../src/adapters/telemetry/metrics.ts";
@@ -17,7 +17,7 @@ const CALLS = 20_000;
 const ROUNDS = 9;
 const VERSION = "0.0.0";
 
-const CONNECTION: Connection = { getPeer: () => "127.0.0.1:1", getAuthContext: () => ({}) };
+const CONNECTION: CallConnection = { getPeer: () => "127.0.0.1:1", getAuthContext: () => ({}) };
 
 function nothing(): void {}
 

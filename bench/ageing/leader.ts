@@ -16,7 +16,7 @@ import { type Control, type Draft, headOf } from "../../src/core/entries/entry.t
 import { draftOf } from "../../src/core/entries/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { markerDraft } from "../../src/core/entries/transaction-marker.ts";
-import { Expiry, type ExpiryParts } from "../../src/core/node/tables/expiry.ts";
+import { ExpiryDuty, type ExpiryParts } from "../../src/core/node/tables/expiry.ts";
 import { type Conditions, State } from "../../src/core/state/state.ts";
 
 export const KAFKA_IDS: number = 2 ** 52;
@@ -30,11 +30,11 @@ export class Leader {
   logTimeSince = 0 as Instant;
   refusals = 0;
   #now = 0 as Instant;
-  readonly #expiry: Expiry;
+  readonly #expiry: ExpiryDuty;
 
   /** The cluster has one topic. */
   constructor(partitions: number, changes: SettingChanges = {}) {
-    this.#expiry = new Expiry({
+    this.#expiry = new ExpiryDuty({
       options: {},
       replica: this as unknown as ExpiryParts["replica"],
       clocks: { stamp: () => this.time, leadershipChangedAt: 0 as Instant },

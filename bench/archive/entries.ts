@@ -9,7 +9,7 @@ import {
 } from "../../src/api/proto/cairn-append.ts";
 import type { CairnClient } from "../../src/client/client.ts";
 import { isFault } from "../../src/core/base/faults.ts";
-import { Progress } from "../../src/terminal/terminal.ts";
+import { ProgressBar } from "../../src/terminal/terminal.ts";
 import { type Bed, cpuMsOf, residentMiB } from "../cluster-bed.ts";
 import { call, openChannel } from "../load.ts";
 import { type Row, row } from "../row.ts";
@@ -51,7 +51,7 @@ async function appendUpTo({ cairn, pems }: Bed, times: Date[], entries: number):
   );
   const request = appendBatchesRequest.encode({ appends });
   const channel = openChannel((await cairn.leader()).address, pems);
-  const progress = new Progress("entries", entries, 0);
+  const progress = new ProgressBar("entries", entries, 0);
   const append = async () => {
     while (times.length * CALL_ENTRIES < entries) {
       progress.update(times.length * CALL_ENTRIES, "appending");

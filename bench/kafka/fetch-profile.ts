@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Progress } from "../../src/terminal/terminal.ts";
+import { ProgressBar } from "../../src/terminal/terminal.ts";
 import { COSTS, checkPerf, NODE_FLAGS, profiled, removeSymbolMaps } from "../perf.ts";
 import { type Row, row } from "../row.ts";
 import { cairnBrokers, forAll } from "./brokers.ts";
@@ -32,7 +32,7 @@ export async function runFetchProfile(isQuick: boolean): Promise<Row[]> {
   );
   const client = new JavaClient();
   const system = new System("Cairn", brokers, client, folder);
-  const progress = new Progress("fetch", 2 * PARTITIONS.length, 0);
+  const progress = new ProgressBar("fetch", 2 * PARTITIONS.length, 0);
   const rows: Row[] = [];
   try {
     await Promise.all([client.answer(), forAll(brokers, "start")]);

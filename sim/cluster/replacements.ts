@@ -3,7 +3,7 @@
 // committed entry. A copy that its node detects does not wait.
 
 import { DamagedObjectsError } from "../../src/backup/objects.ts";
-import type { ObjectStore } from "../../src/backup/offline/stored-objects.ts";
+import type { ReadableStore } from "../../src/backup/offline/stored-objects.ts";
 import type { RestoredLog } from "../../src/backup/restore.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
@@ -40,7 +40,7 @@ export interface ReplacementParts {
   readonly canSpareDisks: (without: readonly SimComputer[]) => boolean;
   readonly backUp: (computer: SimComputer) => Call;
   readonly producersMax: number;
-  readonly store: ObjectStore | null;
+  readonly store: ReadableStore | null;
   /** If false, a fault does not wait for the other nodes. */
   readonly isBounded: boolean;
 }

@@ -8,7 +8,7 @@ import { BackupCheck } from "../../src/backup/check.ts";
 import { NewLog } from "../../src/backup/offline/new-log.ts";
 import { optionsWith } from "../../src/backup/offline/offline-log.ts";
 import { awaited } from "../../src/backup/offline/procedure.ts";
-import type { ObjectStore } from "../../src/backup/offline/stored-objects.ts";
+import type { ReadableStore } from "../../src/backup/offline/stored-objects.ts";
 import { loadInto, type RestoredLog, restoreInto } from "../../src/backup/restore.ts";
 import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
@@ -40,7 +40,7 @@ export interface RestoredAs {
   readonly nowMs: number;
   readonly producersMax: number;
   /** Null in a plan that does not offload. */
-  readonly store: ObjectStore | null;
+  readonly store: ReadableStore | null;
   /** A restore to a time goes on without offloaded records that it lacks. */
   readonly untilMs?: number;
   /** A backup that ended before that time, and before the base of the other. */

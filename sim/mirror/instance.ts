@@ -1,10 +1,10 @@
 // One instance of the mirror: the production code in a simulated process, which a supervisor starts
 // again whenever it ends, and the faults that strike it.
 
-import type { Clock } from "../../src/mirror/clock.ts";
+import type { MirrorClock } from "../../src/mirror/clock.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import type { MirrorNotice, MirrorOptions } from "../../src/mirror/session.ts";
-import { MirrorError, type Refusal, type SideName } from "../../src/mirror/side.ts";
+import { MirrorError, type MirrorRefusal, type SideName } from "../../src/mirror/side.ts";
 import type { Environment } from "../programs/program-host.ts";
 import type { Line } from "../programs/sim-channel.ts";
 import { CURRENT, Process } from "../tools/app/process.ts";
@@ -28,7 +28,7 @@ const TIMEOUTS = { attemptTimeoutMs: 700, timeoutMs: 4000 };
 const SILENCE_MS = 3000;
 const RESTART_MS = 500;
 /** The codes with which the mirror stops a topic until an operator acts. */
-const STOPS: Readonly<Record<Refusal, true>> = {
+const STOPS: Readonly<Record<MirrorRefusal, true>> = {
   cycle: true,
   gap: true,
   "missed-deletions": true,
@@ -144,7 +144,7 @@ export class Instance {
   }
 
   /** Its alarms ring only while the process runs. */
-  #makeClock(process: Process): Clock {
+  #makeClock(process: Process): MirrorClock {
     const { loop, stage } = this.#ports.environment;
     return {
       now: () => stage.now / 1000,

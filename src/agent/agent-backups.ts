@@ -2,7 +2,7 @@
 // log, and the newest backup for a node that joins its cluster with an empty log.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { KnownBackup } from "../api/backup-format/files.ts";
+import type { EarlierBackup } from "../api/backup-format/files.ts";
 import { Caller } from "../api/service/caller.ts";
 import type { BackupMessage, BackupRequests } from "../api/service/requests/backups.ts";
 import { BackupBucket } from "../backup/bucket/bucket.ts";
@@ -238,7 +238,7 @@ class NodeFault extends Error {
 /** The stream of a backup, read from the node as fast as it is consumed. */
 export async function* messagesOf(
   requests: BackupRequests,
-  known: KnownBackup,
+  known: EarlierBackup,
 ): AsyncGenerator<BackupMessage, void, undefined> {
   const caller = new Caller(null);
   const held: { message: BackupMessage | null; end: { readonly fault: Fault | null } | null } = {

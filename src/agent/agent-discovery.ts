@@ -6,7 +6,7 @@ import { GossipKeyring } from "../adapters/gossip/gossip-keyring.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
 import { DiscoveryLoop, firstTags } from "../api/gossip-host/discovery-loop.ts";
 import { GossipFeed } from "../api/gossip-host/gossip-feed.ts";
-import type { Membership } from "../api/gossip-host/membership-api.ts";
+import type { GossipMembership } from "../api/gossip-host/membership-api.ts";
 import { quoted } from "../core/base/encoding/shell-word.ts";
 import type { Fault } from "../core/base/faults.ts";
 import { millis } from "../core/base/ids.ts";
@@ -38,13 +38,13 @@ export interface AgentDiscoveryPorts {
 }
 
 export class AgentDiscovery {
-  readonly membership: Membership;
+  readonly membership: GossipMembership;
   readonly feed: GossipFeed;
   readonly #keyring: GossipKeyring | null;
   readonly #interval: SharedInterval;
 
   private constructor(
-    membership: Membership,
+    membership: GossipMembership,
     discovery: DiscoveryLoop,
     keyring: GossipKeyring | null,
     feed: GossipFeed,

@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import type { Telemetry } from "../core/ports/telemetry.ts";
-import type { LimitName, Limits } from "./config/limits.ts";
+import type { AgentLimitName, Limits } from "./config/limits.ts";
 
 export interface DescriptorShare {
   /** The limits, with those of connections lowered if there are too few descriptors. */
@@ -23,7 +23,7 @@ const OTHERS_MAX = 128;
 const OPEN_AT_START = 24;
 const SMALLEST = 4;
 /** Shares of what the log leaves. Clients get the rest. */
-const SHARES: Readonly<Partial<Record<LimitName, number>>> = {
+const SHARES: Readonly<Partial<Record<AgentLimitName, number>>> = {
   "peer-connections": 1 / 4,
   "login-connections": 1 / 8,
   "silent-connections": 1 / 8,
@@ -34,13 +34,13 @@ const SHARES: Readonly<Partial<Record<LimitName, number>>> = {
 export function shareDescriptors(limits: Limits, limit: number, open: number): DescriptorShare {
   const openFilesMax = clamp(limit / 16, 8, OPEN_FILES_MAX);
   const kept = open + openFilesMax * EACH_FILE + clamp(limit / 4, 32, OTHERS_MAX);
-  const names = [...Object.keys(SHARES), "connections"] as LimitName[];
+  const names = [...Object.keys(SHARES), "connections"] as AgentLimitName[];
   const connections = names.reduce((sum, name) => sum + limits[name], 0);
   const wanted = open + OPEN_FILES_MAX * EACH_FILE + OTHERS_MAX + connections;
   if (wanted <= limit) return { limits, openFilesMax, wanted };
-  const lowered: Record<LimitName, number> = { ...limits };
+  const lowered: Record<AgentLimitName, number> = { ...limits };
   let left = limit - kept;
-  for (const [name, share] of Object.entries(SHARES) as [LimitName, number][]) {
+  for (const [name, share] of Object.entries(SHARES) as [AgentLimitName, number][]) {
     lowered[name] = Math.min(limits[name], clamp((limit - kept) * share, SMALLEST, limits[name]));
     left -= lowered[name];
   }

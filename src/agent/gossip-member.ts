@@ -9,7 +9,7 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { addressesOf } from "../adapters/sockets/name-lookups.ts";
 import type { EncryptionStage } from "../api/gossip-host/gossip-encryption.ts";
 import {
-  type Membership,
+  type GossipMembership,
   type MembershipOptions,
   openMembership,
 } from "../api/gossip-host/membership-api.ts";
@@ -48,7 +48,9 @@ export interface CreateMembershipOptions extends MembershipOptions {
  * with a MembershipError for invalid options or when no address answers, and with the socket's
  * Error when it cannot listen.
  */
-export async function createMembership(options: CreateMembershipOptions): Promise<Membership> {
+export async function createMembership(
+  options: CreateMembershipOptions,
+): Promise<GossipMembership> {
   const { bindAddr, advertiseAddr, memoryFile, onNotice = () => undefined } = options;
   const { keyring, encryption: stage = "require" } = options;
   const bind = await resolveOwn("bindAddr", bindAddr);

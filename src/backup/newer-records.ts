@@ -6,8 +6,8 @@ import type { State } from "../core/state/state.ts";
 import type { ObjectCheck } from "./objects.ts";
 import { listNewer, openObject } from "./offline/newer-objects.ts";
 import type { Procedure } from "./offline/procedure.ts";
-import { type ObjectStore, readEach } from "./offline/stored-objects.ts";
-import type { Gap } from "./rewind/losses.ts";
+import { type ReadableStore, readEach } from "./offline/stored-objects.ts";
+import type { LostOffsets } from "./rewind/losses.ts";
 
 /** The newest directory has the ends of all partitions. So many are tried. */
 const ATTEMPTS_MAX = 4;
@@ -28,7 +28,7 @@ interface NewerTopic {
   /** Null if the backup lacks the topic and its objects cannot be read. */
   readonly topic: string | null;
   readonly objects: number;
-  readonly offsets: readonly Gap[];
+  readonly offsets: readonly LostOffsets[];
   /** Why the offsets may be incomplete; null if they are not. */
   readonly problem: string | null;
 }
@@ -65,7 +65,7 @@ export function* findNewer(
 }
 
 function* describe(
-  store: ObjectStore,
+  store: ReadableStore,
   { topics }: State,
   folder: string,
   names: readonly string[],

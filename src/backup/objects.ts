@@ -10,13 +10,13 @@ import type { State } from "../core/state/state.ts";
 import type { Procedure } from "./offline/procedure.ts";
 import {
   type ObjectDamage,
-  type ObjectStore,
+  type ReadableStore,
   readBlocks,
   readDirectory,
   readEach,
   readRange,
 } from "./offline/stored-objects.ts";
-import type { Gap } from "./rewind/losses.ts";
+import type { LostOffsets } from "./rewind/losses.ts";
 
 /** An error names at most this many objects. */
 const NAMED_MAX = 10;
@@ -46,7 +46,7 @@ export interface DamagedObject extends ObjectDamage {
 
 export interface ObjectCheck {
   /** Gets the address in the backup. Null if no object may be read. */
-  readonly open: ((address: string) => Procedure<ObjectStore>) | null;
+  readonly open: ((address: string) => Procedure<ReadableStore>) | null;
   /** Where the operator says that the objects are. */
   readonly address?: string | undefined;
   /** Read every byte, instead of the directory and the last byte. */
@@ -92,7 +92,7 @@ export function* findDamaged(
 }
 
 function* damageOf(
-  store: ObjectStore,
+  store: ReadableStore,
   object: ObjectRow,
   isThorough: boolean,
 ): Procedure<ObjectDamage | null> {
@@ -133,7 +133,7 @@ export class DamagedObjectsError extends Failure {
 export interface DroppedObjects {
   /** Entries for the end of the restored log. */
   readonly controls: Control[];
-  readonly gaps: Gap[];
+  readonly gaps: LostOffsets[];
   readonly names: Set<string>;
 }
 
@@ -144,7 +144,7 @@ export interface DroppedObjects {
 export function* dropMissing(
   state: State,
   damaged: readonly DamagedObject[],
-  store: ObjectStore,
+  store: ReadableStore,
 ): Procedure<DroppedObjects> {
   const missing = new Set(damaged.flatMap((each) => (each.reason === "missing" ? each.name : [])));
   const dropped: DroppedObjects = { controls: [], gaps: [], names: new Set() };

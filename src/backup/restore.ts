@@ -34,11 +34,11 @@ import {
   adviseTime,
   describeGap,
   describeLosses,
-  type Gap,
-  type Losses,
+  type LostOffsets,
   noLosses,
+  type RewindLosses,
 } from "./rewind/losses.ts";
-import { PointInTime, type TakeContent, type Until } from "./rewind/point-in-time.ts";
+import { PointInTime, type RewindTime, type TakeContent } from "./rewind/point-in-time.ts";
 
 export interface VerifiedBackup {
   readonly manifest: BackupManifest;
@@ -74,7 +74,7 @@ export interface RestoreSources {
 }
 
 export interface RestoreOptions {
-  readonly until: Until | null;
+  readonly until: RewindTime | null;
   /** Undefined: that of the backup's member with the new node's name, if there is one. */
   readonly address: string | undefined;
   readonly now: () => number;
@@ -85,7 +85,7 @@ export interface RestoreOptions {
   readonly gapSizes: GapSizes;
 }
 
-export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
+export interface RestoredLog extends VerifiedBackup, Omit<RewindLosses, "trims"> {
   readonly end: NewEnd & { readonly gaps: OffsetGaps };
   /** The state after the last restored entry. */
   readonly state: State;
@@ -186,8 +186,8 @@ export function* restoreInto(
 
 /** `whole` is the backup, if all its entries are restored. */
 function expectExact(
-  losses: Omit<Losses, "trims">,
-  until: Until,
+  losses: Omit<RewindLosses, "trims">,
+  until: RewindTime,
   whole: VerifiedBackup | null,
 ): void {
   const lines: string[] = describeLosses(losses).flat();
@@ -209,7 +209,7 @@ function backupTime({ manifest, check }: VerifiedBackup): number {
 }
 
 /** An object that was stored after the cut cannot be used, because it may have later records too. */
-function refusalOfTime(lacking: readonly Gap[]): Failure {
+function refusalOfTime(lacking: readonly LostOffsets[]): Failure {
   const lines = [
     "--until: these records may be of that time, but are neither in the backup nor in earlier objects:",
     ...lacking.map(describeGap),

@@ -9,7 +9,7 @@ import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictTrim } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Progress, printResult, Rate } from "../terminal/terminal.ts";
+import { ProgressBar, printResult, Rate } from "../terminal/terminal.ts";
 import { findTarget, type Target, withClient, withLeader } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
@@ -78,7 +78,7 @@ async function checkChange(
 
 /** Shows the member's lag regularly. Returns a function that stops it. */
 function showLag(client: CairnClient, name: string): () => void {
-  const progress = new Progress("waiting", null);
+  const progress = new ProgressBar("waiting", null);
   const begun = new Rate();
   let isAsking = false;
   const show = async () => {

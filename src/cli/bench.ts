@@ -8,7 +8,7 @@ import { type CairnClient, CairnError } from "../client/client.ts";
 import { grouped } from "../core/base/encoding/counts.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Output, Progress, paint, Rate } from "../terminal/terminal.ts";
+import { Output, ProgressBar, paint, Rate } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget } from "./connect.ts";
 import type { ClusterFlags } from "./hints.ts";
 
@@ -147,7 +147,7 @@ async function underLoad(
   step: (client: CairnClient, load: Load, signal: AbortSignal) => Promise<void>,
 ): Promise<Load> {
   const load: Load = { records: 0, bytes: 0, seconds: 0, micros: createHistogram() };
-  const progress = new Progress("bench", seconds);
+  const progress = new ProgressBar("bench", seconds);
   const rate = new Rate();
   let failure: unknown = null;
   const showing = setInterval(() => {

@@ -17,7 +17,7 @@ import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../c
 import type { CredentialsSource } from "../client/connection/credentials.ts";
 import { PROFILE_PATH, type Profile, profileFile, type TlsProfile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Progress } from "../terminal/terminal.ts";
+import { ProgressBar } from "../terminal/terminal.ts";
 import { readText } from "../terminal/text-file.ts";
 import { type ClusterFlags, programName } from "./hints.ts";
 import { localAgentFlags } from "./local-agent.ts";
@@ -147,7 +147,7 @@ export function withLeader<Result>(
 }
 
 async function showWait(client: CairnClient, target: Target, signal: AbortSignal): Promise<void> {
-  const progress = new Progress("waiting", null, 0);
+  const progress = new ProgressBar("waiting", null, 0);
   for (;;) {
     await sleep(WAIT_CHECK_MS, undefined, { signal });
     const asked = within(WAIT_CHECK_MS, signal, (late) => client.servers({ signal: late }));

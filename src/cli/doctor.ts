@@ -15,11 +15,11 @@ import { CommandError, EXIT } from "../terminal/exit.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import {
-  type Answer,
   findingsOf,
   foldFindings,
   isRefusal,
   isUnchecked,
+  type MemberAnswer,
   statusesIn,
 } from "./findings.ts";
 import { expiredOf } from "./groups.ts";
@@ -86,9 +86,9 @@ function describeSilence(error: CairnError, target: Target): CommandError {
 /** Waits for the members that still check the newest backup. Returns a warning for each that does not finish. */
 async function awaitBackupChecks(
   target: Target,
-  answers: readonly Answer[],
+  answers: readonly MemberAnswer[],
 ): Promise<ClusterFinding[]> {
-  const warningsOf = (answer: Answer): ClusterFinding[] =>
+  const warningsOf = (answer: MemberAnswer): ClusterFinding[] =>
     statusesIn([answer]).flatMap(({ findings }) => findings.filter(isUnchecked));
   const pending = answers.filter((answer) => warningsOf(answer).length > 0);
   if (pending.length > 0)
@@ -106,7 +106,7 @@ async function awaitBackupChecks(
 }
 
 /** A member whose port is open gets a second, longer chance, because it may only be slow. */
-async function askSlowMember(target: Target, address: string): Promise<Answer> {
+async function askSlowMember(target: Target, address: string): Promise<MemberAnswer> {
   const answer = await askMember(target, address);
   if (!(answer.status instanceof CairnError) || isRefusal(answer.status.code)) return answer;
   const { message } = answer.status;
@@ -118,7 +118,7 @@ async function askSlowMember(target: Target, address: string): Promise<Answer> {
 }
 
 /** Dials what Kafka's clients dial, except the loopback addresses of other machines. */
-async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
+async function ofListeners(seen: readonly MemberAnswer[]): Promise<ClusterFinding[]> {
   const dials = seen.flatMap(({ address: asked, status }) => {
     if (status instanceof CairnError) return [];
     return parseKafkaAddresses(status.kafkaListeners)
@@ -148,7 +148,7 @@ async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
  */
 async function ofGroups(
   target: Target,
-  seen: readonly Answer[],
+  seen: readonly MemberAnswer[],
   found: readonly ClusterFinding[],
 ): Promise<ClusterFinding[]> {
   const leader = seen.find(

@@ -15,7 +15,7 @@ import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import type { ResetPlan } from "../terminal/effects/reset-plan.ts";
 import { applyReset, planReset } from "../terminal/effects/resets.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { type Place, placeOf } from "../terminal/notation/place.ts";
+import { type PlaceInLog, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
 import { formatAsJson, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { withLeader } from "./connect.ts";
@@ -169,7 +169,7 @@ function readRetries(client: CairnClient, topic: string, options: TopicReadOptio
 function warnOfRetries(
   { positions }: GroupDescription,
   retries: readonly Retries[],
-  place: Place,
+  place: PlaceInLog,
 ): void {
   for (const { topic, delayMs } of retries) {
     if (positions.some((position) => position.topic === topic && position.offset !== null))
@@ -191,7 +191,7 @@ export async function runGroupDelete(name: string, flags: OutputFlags & ConfirmF
   await printResult(flags, { deleted: name }, `the group ${name} was deleted`);
 }
 
-function placeText(place: Place): string {
+function placeText(place: PlaceInLog): string {
   if (place === "begin") return "the first record";
   if (place === "end") return "the end";
   return place instanceof Date ? place.toISOString() : `offset ${place}`;

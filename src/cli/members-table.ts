@@ -3,7 +3,7 @@
 import { OWN_TAGS } from "../core/node/membership/candidates.ts";
 import { columnsOf, fitted, paint } from "../terminal/terminal.ts";
 
-export interface MemberRow {
+export interface MembersTableRow {
   readonly id: string;
   readonly address: string;
   /** leader or follower. Empty for a node that only gossips. */
@@ -30,7 +30,7 @@ const NAME_MAX = 20;
 const ADDRESS_MIN = 7;
 
 /** The lines of the table, not wider than the terminal. */
-export function drawMembers(rows: readonly MemberRow[], stream: Stream): readonly string[] {
+export function drawMembers(rows: readonly MembersTableRow[], stream: Stream): readonly string[] {
   const columns = columnsOf(stream);
   const longest = (texts: string[], least: number) => {
     return Math.max(least, ...texts.map(({ length }) => length));
@@ -68,7 +68,7 @@ export function drawMembers(rows: readonly MemberRow[], stream: Stream): readonl
   return lines;
 }
 
-function drawRest(row: MemberRow, stream: Stream): string {
+function drawRest(row: MembersTableRow, stream: Stream): string {
   const { role, standing, lag, gossip, answers, ms } = row;
   const shownRole = fitted(role || "-", 8);
   const shownGossip = fitted(gossip || "-", 7);

@@ -7,7 +7,7 @@ import { CairnError, type ServerInfo, type ServerStatus } from "../client/client
 import { Output, printResult, renderLine } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
-import { drawMembers, type MemberRow } from "./members-table.ts";
+import { drawMembers, type MembersTableRow } from "./members-table.ts";
 
 export interface MembersFlags extends OutputFlags {
   readonly watch?: boolean;
@@ -35,7 +35,7 @@ export async function runMembers(flags: MembersFlags): Promise<void> {
 }
 
 /** Throws if no member answers. */
-async function poll(target: Target): Promise<readonly MemberRow[]> {
+async function poll(target: Target): Promise<readonly MembersTableRow[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   const known = new Set(target.addresses);
   const further = [...new Set(seen.flatMap(addressesIn))].filter((address) => !known.has(address));
@@ -76,10 +76,10 @@ const NOT_A_MEMBER = { role: "", standing: "", lag: null, replication: "" } as c
  * The leader is the one that most answers name: a node that was just cut off may still believe that
  * it leads.
  */
-export function rowsOf(seen: readonly Answer[]): readonly MemberRow[] {
+export function rowsOf(seen: readonly Answer[]): readonly MembersTableRow[] {
   const lists = seen.flatMap(({ servers }) => (servers instanceof CairnError ? [] : [servers]));
   const best = bestInformed(seen);
-  const rows = new Map<string, MemberRow>();
+  const rows = new Map<string, MembersTableRow>();
   for (const { id, address } of lists.flat()) {
     const own = seen.find((one) => one.address === address);
     const answers = own !== undefined && !(own.servers instanceof CairnError);
@@ -112,7 +112,10 @@ function bestInformed(seen: readonly Answer[]): ServerStatus | undefined {
   return statuses.toSorted((one, other) => rank(other) - rank(one))[0];
 }
 
-function gossipOf(id: string, best: ServerStatus | undefined): Pick<MemberRow, "gossip" | "tags"> {
+function gossipOf(
+  id: string,
+  best: ServerStatus | undefined,
+): Pick<MembersTableRow, "gossip" | "tags"> {
   const member = best?.gossip.find(({ name }) => name === id);
   return { gossip: member?.status ?? "", tags: member?.tags ?? {} };
 }
@@ -144,7 +147,7 @@ class Screen {
     this.#output = output;
   }
 
-  async show(rows: readonly MemberRow[]): Promise<void> {
+  async show(rows: readonly MembersTableRow[]): Promise<void> {
     const lines = drawMembers(rows, process.stdout);
     // Moves the cursor to the start of the last table and clears everything below.
     const back = this.#height === 0 ? "" : `\u001b[${this.#height}A\u001b[J`;
@@ -162,7 +165,7 @@ export class ChangedRows {
     this.#output = output;
   }
 
-  async show(rows: readonly MemberRow[]): Promise<void> {
+  async show(rows: readonly MembersTableRow[]): Promise<void> {
     const at = new Date().toISOString();
     const gone = [...this.#shown.keys()].filter((id) => !rows.some((row) => row.id === id));
     for (const id of gone) {

@@ -7,7 +7,7 @@ import { SYSTEM_CLOCK } from "../mirror/clock.ts";
 import { Mirror } from "../mirror/mirror.ts";
 import type { Mirrored } from "../mirror/session.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Progress, printNote, printResult, Rate } from "../terminal/terminal.ts";
+import { ProgressBar, printNote, printResult, Rate } from "../terminal/terminal.ts";
 import { connectTo, findTarget, type Target } from "./connect.ts";
 
 export interface MirrorFlags {
@@ -35,7 +35,7 @@ export async function runMirror(flags: MirrorFlags): Promise<void> {
   const given = { name, follow, skipGaps, begin: beginOf(flags.begin), topics: topicsOf(flags) };
   const clusters = { source: clusterOf(flags, "from"), target: clusterOf(flags, "to") };
   const interrupted = stopperOf(undefined, ["SIGINT"]);
-  const progress = new Progress("mirrored", null);
+  const progress = new ProgressBar("mirrored", null);
   const rate = new Rate();
   const totals = new Map<string, Mirrored>();
   let records = 0;

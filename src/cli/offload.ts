@@ -7,7 +7,7 @@ import { plural } from "../core/base/encoding/counts.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { roundedSize } from "../terminal/notation/topic-settings.ts";
-import { Progress, printLines, printNote, printResult } from "../terminal/terminal.ts";
+import { ProgressBar, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
@@ -104,7 +104,7 @@ export async function runAdopt(
 
 /** The cluster goes on copying if this command ends. */
 async function untilAdopted(client: CairnClient, target: Target): Promise<Offload> {
-  let progress: Progress | null = null;
+  let progress: ProgressBar | null = null;
   let [total, reported] = [0, ""];
   try {
     for (; ; await sleep(POLL_MS)) {
@@ -113,7 +113,7 @@ async function untilAdopted(client: CairnClient, target: Target): Promise<Offloa
       const { borrowedObjects, borrowedBytes, problem } = offload;
       if (borrowedObjects === 0) return offload;
       total ||= borrowedBytes;
-      progress ??= new Progress("copying", total);
+      progress ??= new ProgressBar("copying", total);
       progress.update(total - borrowedBytes, `${objectsIn(borrowedObjects, borrowedBytes)} left`);
       if (problem !== "" && problem !== reported)
         await progress.interrupt(async () => printNote(problem));

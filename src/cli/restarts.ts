@@ -5,7 +5,7 @@ import { CairnError, type ServerStatus } from "../client/client.ts";
 import { grouped } from "../core/base/encoding/counts.ts";
 import { parseTime } from "../core/base/encoding/units.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Progress, printResult } from "../terminal/terminal.ts";
+import { ProgressBar, printResult } from "../terminal/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";
 import { isRefusal, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";
@@ -102,7 +102,7 @@ async function awaitNoObstacle(
   examine: (view: View, index: number) => string[],
 ): Promise<string[]> {
   const endMs = performance.now() + timeoutMs;
-  const progress = new Progress("waiting", null);
+  const progress = new ProgressBar("waiting", null);
   let index: number | null = null;
   try {
     for (;;) {

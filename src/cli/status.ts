@@ -8,7 +8,7 @@ import { roundedSize } from "../terminal/notation/topic-settings.ts";
 import { drawTable } from "../terminal/table.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
-import { type Answer, findingsOf, foldFindings, statusesIn } from "./findings.ts";
+import { findingsOf, foldFindings, type MemberAnswer, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";
 import { drawOffload } from "./offload.ts";
 
@@ -26,7 +26,7 @@ export async function askAll(
   target: Target,
   ask = askMember,
   describe: (error: CairnError, target: Target) => Error = describeCairnError,
-): Promise<Answer[]> {
+): Promise<MemberAnswer[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   // The first answers may be those of removed members, which do not know all present ones.
   for (let round = 0; round < 2; round++) {
@@ -44,7 +44,7 @@ export async function askMember(
   target: Target,
   address: string,
   timeoutMs: number = ANSWER_MS,
-): Promise<Answer> {
+): Promise<MemberAnswer> {
   const options = { timeoutMs, attemptTimeoutMs: timeoutMs };
   const client = connectTo({ ...target, addresses: [address] }, options);
   try {
@@ -82,7 +82,7 @@ const COLUMNS = [
   "version",
 ] as const;
 
-function cellsOf({ address, status }: Answer): string[] {
+function cellsOf({ address, status }: MemberAnswer): string[] {
   if (status instanceof CairnError)
     return [address, status.code, ...Array(COLUMNS.length - 2).fill("-")];
   const { name, state, role, term, commitIndex, durableIndex } = status;
@@ -146,7 +146,7 @@ function limitsOf(statuses: readonly ServerStatus[], isAll: boolean): string[] {
 }
 
 async function print(
-  seen: readonly Answer[],
+  seen: readonly MemberAnswer[],
   target: Target,
   asJson: boolean,
   hasAllLimits: boolean,

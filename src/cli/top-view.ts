@@ -1,6 +1,6 @@
 // Formats the screen of `cairn top`: the current state of the cluster and its recent throughput.
 
-import type { GroupRow, TopicRow } from "../console/view/model.ts";
+import type { GroupRow, TopicOverview } from "../console/view/model.ts";
 import { grouped, plural } from "../core/base/encoding/counts.ts";
 import { columnsOf, fitted, paint } from "../terminal/terminal.ts";
 
@@ -28,7 +28,7 @@ export interface Top {
   readonly history: readonly number[];
   readonly at: Date;
   /** The busiest first. Absent while the cluster does not list them. */
-  readonly topics?: readonly TopicRow[] | undefined;
+  readonly topics?: readonly TopicOverview[] | undefined;
   /** The one with the most lag first. */
   readonly groups?: readonly GroupRow[] | undefined;
 }

@@ -39,7 +39,7 @@ interface Attempts {
   readonly failed?: (error: CairnError) => void;
 }
 
-export class Caller {
+export class RetryingCaller {
   readonly routes: Routes;
   readonly settings: ClientSettings;
   readonly #time: ClientTime;

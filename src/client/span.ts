@@ -17,7 +17,7 @@ const setter: TextMapSetter<Metadata> = {
   set: (metadata, key, value) => metadata.set(key, value),
 };
 
-export interface CallSpan {
+export interface ClientSpan {
   /** To send with the call. */
   readonly metadata: Metadata;
   /** False without an OpenTelemetry SDK. */
@@ -32,7 +32,7 @@ function serverOf(address: string): Attributes {
   return { "server.address": host, ...(port === undefined ? {} : { "server.port": Number(port) }) };
 }
 
-export function beginSpan(path: string, address: string): CallSpan {
+export function beginSpan(path: string, address: string): ClientSpan {
   const [, service = "", method = ""] = path.split("/");
   const attributes = {
     "rpc.system": "grpc",

@@ -21,12 +21,19 @@ import { readPage } from "./record-pages.ts";
 import { downloadOf, recordAt } from "./record-reads.ts";
 import { detailsOf } from "./record-text.ts";
 import { optionsOf, textsOf } from "./topic-settings.ts";
-import type { Api, KnownTopic, Listing, Replay, Replayed, ReplayPlan } from "./view/model.ts";
+import type {
+  ConsoleApi,
+  KnownTopic,
+  Listing,
+  Replayed,
+  ReplayPlan,
+  ReplayRequest,
+} from "./view/model.ts";
 
 const ROWS_MAX = 100;
 const HELD_PARTITIONS_MAX = 5;
 
-export function apiOf(monitor: Monitor): Api {
+export function apiOf(monitor: Monitor): ConsoleApi {
   const { client } = monitor;
   const helpers = helpersOf(client);
   return {
@@ -71,7 +78,7 @@ export function apiOf(monitor: Monitor): Api {
   };
 }
 
-async function accessOf(monitor: Monitor, search: string): ReturnType<Api["access"]> {
+async function accessOf(monitor: Monitor, search: string): ReturnType<ConsoleApi["access"]> {
   const { mode, users, fileUsers, rules } = await monitor.access();
   const found = <Row extends object>(rows: Row[]): Listing<Row> =>
     listing(
@@ -137,10 +144,10 @@ function questionsOf(monitor: Monitor) {
       });
       return listing(rows.filter(({ partitions }) => topic === undefined || partitions.total > 0));
     },
-  } satisfies Partial<Api>;
+  } satisfies Partial<ConsoleApi>;
 }
 
-async function describeTopic(monitor: Monitor, name: string): ReturnType<Api["topic"]> {
+async function describeTopic(monitor: Monitor, name: string): ReturnType<ConsoleApi["topic"]> {
   const topic = await monitor.client.describeTopic(name, { unfinished: true });
   const { id, partitions } = topic;
   const settings = { ...TOPIC_SETTINGS, ...topic.settings };
@@ -207,12 +214,12 @@ function changesOf(client: CairnClient) {
     },
     deleteGroup: ({ name }) => client.group(name).delete(),
     abortTransaction: ({ id, serial }) => client.abortTransaction(id, { serial }),
-  } satisfies Partial<Api>;
+  } satisfies Partial<ConsoleApi>;
 }
 
 function replay(
   client: CairnClient,
-  request: Replay & Pick<ReplayPlan, "before"> & { allowTopics?: readonly string[] },
+  request: ReplayRequest & Pick<ReplayPlan, "before"> & { allowTopics?: readonly string[] },
   dryRun: boolean,
 ): Promise<Replayed> {
   const { topic, to, group, allGroups, allowTopics = [], skipRefused, limit, before } = request;

@@ -23,7 +23,7 @@ import type {
   LettersRow,
   MemberRow,
   Series,
-  TopicRow,
+  TopicOverview,
 } from "./view/model.ts";
 
 const SAMPLE_MS = 1500;
@@ -146,7 +146,7 @@ export class Monitor {
       .catch(() => null);
   }
 
-  async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {
+  async #topics(): Promise<readonly (TopicOverview & { readonly id: number })[]> {
     const topics = await this.client.listTopics({ unfinished: true });
     const before = this.#ends;
     const ends = { atMs: performance.now(), byId: new Map<number, number>() };

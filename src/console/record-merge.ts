@@ -1,7 +1,7 @@
 // Merges the wanted records of several partitions by time. A row is taken only once every other partition
 // has been read up to its time, so the next page cannot begin before this one ends.
 
-import { PAGE_RECORDS, READ_BYTES_MAX, type Run } from "./record-reads.ts";
+import { PAGE_RECORDS, READ_BYTES_MAX, type RecordRun } from "./record-reads.ts";
 import type { RecordRow } from "./view/model.ts";
 
 /** A search returns after about so many records, and the page asks it to go on. */
@@ -11,7 +11,7 @@ const READS_AT_ONCE = 8;
 const ROUNDS_MAX = 100;
 
 /** A place in a partition. */
-export interface Start {
+export interface MergeStart {
   readonly partition: number;
   readonly offset: number;
 }
@@ -22,7 +22,7 @@ export interface Merged {
   /** The offset from which the next page continues, for each start. */
   readonly cursor: readonly number[];
   /** The first read of each partition. */
-  readonly firstRuns: readonly Run[];
+  readonly firstRuns: readonly RecordRun[];
   readonly hasMore: boolean;
   /** How many records lie between the starts and the cursor. */
   readonly searched: number;
@@ -30,14 +30,14 @@ export interface Merged {
 
 interface Head {
   readonly partition: number;
-  run: Run;
+  run: RecordRun;
   taken: number;
 }
 
 export async function mergeByTime(
-  starts: readonly Start[],
+  starts: readonly MergeStart[],
   direction: 1 | -1,
-  read: (start: Start, recordsMax: number) => Promise<Run>,
+  read: (start: MergeStart, recordsMax: number) => Promise<RecordRun>,
 ): Promise<Merged> {
   const heads = await mapFewAtOnce(
     starts,

@@ -4,8 +4,14 @@
 import type { CairnClient, PartitionBounds, Topic, TopicDescription } from "../client/client.ts";
 import { startsOfLast } from "../client/reads/last-records.ts";
 import { parseDate } from "../core/base/encoding/utc.ts";
-import { mapFewAtOnce, mergeByTime, SEARCHED_MAX, type Start } from "./record-merge.ts";
-import { firstRecord, PAGE_RECORDS, type Run, readBackward, readForward } from "./record-reads.ts";
+import { type MergeStart, mapFewAtOnce, mergeByTime, SEARCHED_MAX } from "./record-merge.ts";
+import {
+  firstRecord,
+  PAGE_RECORDS,
+  type RecordRun,
+  readBackward,
+  readForward,
+} from "./record-reads.ts";
 import { searchFor } from "./record-search.ts";
 import type { RecordPage, RecordQuery } from "./view/model.ts";
 
@@ -92,7 +98,10 @@ class Pages {
       return { records, older: null, next: stops.join(), isAtEnd: !isCut, searched };
     }
     const { partitions } = this.#description;
-    const read = async ({ partition, offset }: Start, recordsMax: number): Promise<Run> => {
+    const read = async (
+      { partition, offset }: MergeStart,
+      recordsMax: number,
+    ): Promise<RecordRun> => {
       const stops = partitions.map(() => offset);
       if (offset === partitions[partition]?.endOffset) return { ...NOTHING, stops };
       return readForward(this.#topic, partition, stops, { recordsMax, isWanted });
@@ -156,7 +165,7 @@ class Pages {
     );
   }
 
-  #startsAt(cursor: Cursor): Start[] {
+  #startsAt(cursor: Cursor): MergeStart[] {
     return this.#chosen.map(({ partition }, at) => ({ partition, offset: cursor[at] ?? 0 }));
   }
 }

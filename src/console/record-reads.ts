@@ -5,7 +5,7 @@ import type { CairnClient, Topic, TopicReadOptions, TopicRecord } from "../clien
 import { jsonOf } from "../terminal/notation/record-json.ts";
 import type { RecordTest } from "./record-search.ts";
 import { rowOf, sizeOf } from "./record-text.ts";
-import type { Download, RecordPlace, RecordRow } from "./view/model.ts";
+import type { DownloadRequest, RecordPlace, RecordRow } from "./view/model.ts";
 
 export const PAGE_RECORDS = 50;
 export const READ_BYTES_MAX: number = 32 * 1024 * 1024;
@@ -22,7 +22,7 @@ export interface Quota {
 }
 
 /** The wanted records that follow or precede a cursor. */
-export interface Run {
+export interface RecordRun {
   /** The matches, nearest to the cursor first, each with the number of records that were searched before it. */
   readonly found: { readonly row: RecordRow; readonly nth: number }[];
   /** By partition: the cursor that continues after the searched records. */
@@ -46,8 +46,8 @@ export async function readForward(
   partition: number | undefined,
   from: readonly number[],
   { recordsMax, isWanted }: Quota,
-): Promise<Run> {
-  const [found, stops]: [Run["found"], number[]] = [[], [...from]];
+): Promise<RecordRun> {
+  const [found, stops]: [RecordRun["found"], number[]] = [[], [...from]];
   let [searched, bytes] = [0, 0];
   // One more record tells whether the read was cut. The limit keeps the client from reading ahead.
   const options = { from, limit: recordsMax + 1, ...(partition !== undefined && { partition }) };
@@ -68,8 +68,8 @@ export async function readBackward(
   { partition, startOffset }: { readonly partition: number; readonly startOffset: number },
   before: number,
   { recordsMax, isWanted }: Quota,
-): Promise<Run> {
-  const found: Run["found"] = [];
+): Promise<RecordRun> {
+  const found: RecordRun["found"] = [];
   const least = Math.max(startOffset, before - BACKWARD_OFFSETS_MAX);
   let [end, searched, bytes] = [before, 0, 0];
   let reachedMs: number | null = null;
@@ -77,7 +77,7 @@ export async function readBackward(
     found.length >= PAGE_RECORDS || searched >= recordsMax || bytes >= READ_BYTES_MAX;
   for (let size = 1; end > least && !isDone();) {
     const from = Math.max(least, end - size);
-    const window: Run["found"] = [];
+    const window: RecordRun["found"] = [];
     let count = 0;
     for await (const record of read(topic, { partition, from, limit: end - from })) {
       if (record.offset >= end) break;
@@ -116,7 +116,7 @@ export async function recordAt(
 /** The first record is read at once, so that the usual failures are answered with their message. */
 export async function downloadOf(
   client: CairnClient,
-  { topic: name, records: [first, ...others], format }: Download,
+  { topic: name, records: [first, ...others], format }: DownloadRequest,
 ): Promise<AsyncIterable<Uint8Array | string>> {
   if (first === undefined) throw new Error("There are no records to download.");
   const contentOf = async (place: RecordPlace) => {

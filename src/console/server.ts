@@ -14,7 +14,7 @@ import { describeError } from "../terminal/exit.ts";
 import { apiOf } from "./api.ts";
 import { Monitor } from "./monitor.ts";
 import { CONTENT_POLICY, pageFiles } from "./page.ts";
-import type { Api } from "./view/model.ts";
+import type { ConsoleApi } from "./view/model.ts";
 
 /** Holds any record of 1 MiB, although JSON may write a byte as six. */
 const BODY_BYTES_MAX = 8 * 1024 * 1024;
@@ -85,8 +85,8 @@ function hasToken({ headers }: IncomingMessage, token: string): boolean {
   return given.length === wanted.length && timingSafeEqual(given, wanted);
 }
 
-async function answer(api: Api, request: IncomingMessage): Promise<Reply> {
-  const name = request.url?.replace("/api/", "") as keyof Api;
+async function answer(api: ConsoleApi, request: IncomingMessage): Promise<Reply> {
+  const name = request.url?.replace("/api/", "") as keyof ConsoleApi;
   if (!Object.hasOwn(api, name)) return refusal(404, "Not found.");
   if (Number(request.headers["content-length"] ?? Infinity) > BODY_BYTES_MAX) {
     return refusal(413, "This is too large for the console. Use `cairn produce`.");

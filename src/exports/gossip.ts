@@ -9,11 +9,11 @@ export {
 export { type CreateMembershipOptions, createMembership } from "../agent/gossip-member.ts";
 export type { EncryptionStage } from "../api/gossip-host/gossip-encryption.ts";
 export type {
-  Member,
-  Membership,
+  GossipMembership as Membership,
   MembershipHandler,
   MembershipOptions,
   MembershipPorts,
+  SerfMember as Member,
 } from "../api/gossip-host/membership-api.ts";
 export { openMembership } from "../api/gossip-host/membership-api.ts";
 export type { MembershipErrorCode } from "../api/gossip-host/membership-error.ts";

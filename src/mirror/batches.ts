@@ -2,7 +2,7 @@
 
 import { bytesOf } from "../client/appends/append-queue.ts";
 import type { ReadRecord } from "../client/client.ts";
-import { type Clock, SYSTEM_CLOCK } from "./clock.ts";
+import { type MirrorClock, SYSTEM_CLOCK } from "./clock.ts";
 
 /** Small enough for any cluster, and large enough to be worth a sync. */
 const BATCH_BYTES_MAX = 512 * 1024;
@@ -14,7 +14,7 @@ const LINGER_MS = 20;
 export async function* batchesOf(
   records: AsyncIterable<ReadRecord>,
   idleMs: number,
-  clock: Clock = SYSTEM_CLOCK,
+  clock: MirrorClock = SYSTEM_CLOCK,
 ): AsyncGenerator<ReadRecord[]> {
   const iterator = records[Symbol.asyncIterator]();
   let batch: ReadRecord[] = [];

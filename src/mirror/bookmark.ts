@@ -6,16 +6,16 @@
 import type { RecordToAppend } from "../client/client.ts";
 import type { OldBookmark } from "./old-cursors.ts";
 import type { Positions, Sample } from "./positions.ts";
-import type { Count, Producer } from "./producer.ts";
+import type { Count, MirrorProducer } from "./producer.ts";
 
 export class Bookmark {
   /** The next source offset to copy. Set by `load` or `begin`. */
   next = 0;
-  readonly producer: Producer;
+  readonly producer: MirrorProducer;
   readonly #positions: Positions;
   readonly #old: OldBookmark;
 
-  constructor(producer: Producer, positions: Positions, old: OldBookmark) {
+  constructor(producer: MirrorProducer, positions: Positions, old: OldBookmark) {
     this.producer = producer;
     this.#positions = positions;
     this.#old = old;

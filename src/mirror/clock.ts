@@ -2,7 +2,7 @@
 
 import { untilAborted } from "../client/abort-signals.ts";
 
-export interface Clock {
+export interface MirrorClock {
   /** Never goes back. */
   now(): number;
   /** Milliseconds since 1970, which other processes can compare with theirs. */
@@ -11,7 +11,7 @@ export interface Clock {
   alarm(ms: number, act: () => void): () => void;
 }
 
-export const SYSTEM_CLOCK: Clock = {
+export const SYSTEM_CLOCK: MirrorClock = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
   alarm(ms, act) {
@@ -21,6 +21,6 @@ export const SYSTEM_CLOCK: Clock = {
 };
 
 /** Resolves after `ms`, or as soon as `signal` is aborted. */
-export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+export function pause(clock: MirrorClock, ms: number, signal: AbortSignal): Promise<void> {
   return untilAborted([signal], (wake) => clock.alarm(ms, wake));
 }

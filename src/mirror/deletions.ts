@@ -6,7 +6,7 @@
 import type { TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../core/entries/topics.ts";
 import type { Positions } from "./positions.ts";
-import type { Completion, Session } from "./session.ts";
+import type { Completion, MirrorSession } from "./session.ts";
 
 /** How often within `tombstoneMs` a running mirror makes sure that its copy is complete. */
 const RENEWALS = 8;
@@ -16,14 +16,14 @@ const RENEW_MS_MIN = 100;
 const STORE_MS_MIN = 1000;
 
 export class DeletionWatch {
-  readonly #session: Session;
+  readonly #session: MirrorSession;
   readonly #positions: Positions;
   readonly #from: TopicDescription;
   readonly #keptMs: number;
   /** The last time that it has stored after `begin`. */
   #storedMs = -Infinity;
 
-  constructor(session: Session, positions: Positions, from: TopicDescription) {
+  constructor(session: MirrorSession, positions: Positions, from: TopicDescription) {
     this.#session = session;
     this.#positions = positions;
     this.#from = from;

@@ -5,11 +5,11 @@
 import { onAbort } from "../client/abort-signals.ts";
 import type { CairnClient, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
-import { type Clock, pause } from "./clock.ts";
+import { type MirrorClock, pause } from "./clock.ts";
 import { topicPrefix } from "./positions.ts";
-import { type Described, type MirrorOptions, openSession, type Session } from "./session.ts";
+import { type Described, type MirrorOptions, type MirrorSession, openSession } from "./session.ts";
 import { isOvertaken, MirrorError, mirrored, Side, type SideName } from "./side.ts";
-import { TopicCopy } from "./topic-copy.ts";
+import { MirroredTopic } from "./topic-copy.ts";
 
 /** A topic that keeps failing is tried again after at most this many polls. */
 const BACKOFF_POLLS_MAX = 12;
@@ -32,12 +32,12 @@ interface Job {
 /** All that a mirror has of the world. */
 export interface MirrorPorts {
   readonly connect: (side: SideName) => CairnClient;
-  readonly clock: Clock;
+  readonly clock: MirrorClock;
 }
 
 export class Mirror {
   readonly #connect: MirrorPorts["connect"];
-  readonly #clock: Clock;
+  readonly #clock: MirrorClock;
   readonly #options: MirrorOptions;
   readonly #jobs = new Map<string, Job>();
   /** By topic; null for a whole cluster. */
@@ -100,7 +100,7 @@ export class Mirror {
   }
 
   /** False if a name matches no topic. */
-  async #checkNames({ source, known, name, canSeeOrigins }: Session): Promise<boolean> {
+  async #checkNames({ source, known, name, canSeeOrigins }: MirrorSession): Promise<boolean> {
     const { topics, follow, notice } = this.#options;
     const found = [...(await this.#list(source)).keys()];
     if (!canSeeOrigins) {
@@ -123,7 +123,7 @@ export class Mirror {
     return isRight;
   }
 
-  async #poll(session: Session): Promise<void> {
+  async #poll(session: MirrorSession): Promise<void> {
     // A job may create its topic while the lists are under way.
     const expected = new Map([...this.#jobs].map(([name, job]) => [name, job.targetId]));
     const atMs = this.#clock.wallNow();
@@ -149,7 +149,7 @@ export class Mirror {
     }
   }
 
-  #start(session: Session, polled: Described, targetId: number | undefined): void {
+  #start(session: MirrorSession, polled: Described, targetId: number | undefined): void {
     const { topic } = polled;
     const before = this.#jobs.get(topic.name);
     if (before !== undefined) cancel(before);
@@ -165,12 +165,12 @@ export class Mirror {
     this.#jobs.set(topic.name, job);
   }
 
-  async #runJob(session: Session, job: Job): Promise<void> {
+  async #runJob(session: MirrorSession, job: Job): Promise<void> {
     const { name } = job.polled.topic;
     const { signal } = job.stop;
     let isFollowing = false;
     try {
-      const copy = await session.slots.run(signal, () => TopicCopy.open(session, name));
+      const copy = await session.slots.run(signal, () => MirroredTopic.open(session, name));
       job.targetId = copy.targetId;
       await copy.catchUp(signal);
       job.failures = 0;

@@ -8,17 +8,17 @@
 import type { Cursor, TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { Positions, shortName } from "./positions.ts";
-import type { Session } from "./session.ts";
+import type { MirrorSession } from "./session.ts";
 import { MirrorError } from "./side.ts";
 
 export class Origins {
-  readonly #session: Session;
+  readonly #session: MirrorSession;
   readonly #from: TopicDescription;
   readonly #to: TopicDescription;
   readonly #prefix: string;
   #noted: Positions | null = null;
 
-  constructor(session: Session, from: TopicDescription, to: TopicDescription) {
+  constructor(session: MirrorSession, from: TopicDescription, to: TopicDescription) {
     this.#session = session;
     this.#from = from;
     this.#to = to;

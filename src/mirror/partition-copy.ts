@@ -15,7 +15,7 @@ import { type DeletionWatch, isCompacted } from "./deletions.ts";
 import type { Origins } from "./origins.ts";
 import { Positions, topicPrefix } from "./positions.ts";
 import { RestoreChecks, startAgain } from "./restored-source.ts";
-import type { Session } from "./session.ts";
+import type { MirrorSession } from "./session.ts";
 import { findFact, MirrorError, nullIf } from "./side.ts";
 
 /** A busy partition saves its last record after this many batches, an idle one at once. */
@@ -34,7 +34,7 @@ export interface TopicPair {
 }
 
 export class PartitionCopy {
-  readonly #session: Session;
+  readonly #session: MirrorSession;
   readonly #pair: TopicPair;
   readonly #partition: number;
   readonly #mark: Bookmark;
@@ -49,7 +49,7 @@ export class PartitionCopy {
   /** The last record that was appended, until it is saved. */
   #unsaved: ReadRecord | null = null;
 
-  constructor(session: Session, pair: TopicPair, partition: number, mark: Bookmark) {
+  constructor(session: MirrorSession, pair: TopicPair, partition: number, mark: Bookmark) {
     this.#session = session;
     this.#pair = pair;
     this.#partition = partition;

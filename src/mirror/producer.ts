@@ -39,7 +39,7 @@ export interface Notes {
 const CONDITIONAL_ATTEMPTS_MAX = 20;
 const PROBE = [{ key: "?", value: "?" }];
 
-export class Producer {
+export class MirrorProducer {
   /** The count after this process's last append, or at `lookUp`. */
   count: Count = { epoch: 0, sequence: 0 };
   readonly #target: Side;

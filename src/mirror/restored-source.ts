@@ -6,15 +6,15 @@ import type { ReadRecord, TopicDescription } from "../client/client.ts";
 import { quoted } from "../core/base/encoding/shell-word.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { findOtherMirrors, type Sample, topicPrefix } from "./positions.ts";
-import type { Session } from "./session.ts";
+import type { MirrorSession } from "./session.ts";
 import { MirrorError, nullIf } from "./side.ts";
 
 export class RestoreChecks {
-  readonly #session: Session;
+  readonly #session: MirrorSession;
   readonly #to: TopicDescription;
   readonly #partition: number;
 
-  constructor(session: Session, to: TopicDescription, partition: number) {
+  constructor(session: MirrorSession, to: TopicDescription, partition: number) {
     this.#session = session;
     this.#to = to;
     this.#partition = partition;

@@ -3,7 +3,7 @@
 
 import type { Cursor, TopicDescription } from "../client/client.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import type { Clock } from "./clock.ts";
+import type { MirrorClock } from "./clock.ts";
 import { MirrorError, nullIf, type Side } from "./side.ts";
 
 /** Progress of one partition. */
@@ -54,11 +54,11 @@ export interface MirrorOptions {
   readonly notice: (notice: MirrorNotice) => void;
 }
 
-export interface Session extends MirrorOptions {
+export interface MirrorSession extends MirrorOptions {
   readonly name: string;
   /** Whether the user has given the name. */
   readonly isNamed: boolean;
-  readonly clock: Clock;
+  readonly clock: MirrorClock;
   readonly source: Side;
   readonly target: Side;
   /** The clusters' random ids, or their configured ones if their logs have none. */
@@ -86,9 +86,9 @@ const STREAMS_MAX = 256;
 export async function openSession(
   source: Side,
   target: Side,
-  clock: Clock,
+  clock: MirrorClock,
   options: MirrorOptions,
-): Promise<Session> {
+): Promise<MirrorSession> {
   const from = await source.call((client) => client.status());
   const to = await target.call((client) => client.status());
   const instances = new Set(from.members.map(({ instance }) => instance));

@@ -8,15 +8,15 @@ import { pause } from "./clock.ts";
 import { DeletionWatch } from "./deletions.ts";
 import { Origins } from "./origins.ts";
 import { PartitionCopy, type TopicPair } from "./partition-copy.ts";
-import type { Described, Session } from "./session.ts";
+import type { Described, MirrorSession } from "./session.ts";
 import { MirrorError, mirrored } from "./side.ts";
 import { chooseSaferSettings } from "./target-settings.ts";
 import { TopicCursors } from "./topic-cursors.ts";
 
 const KEEP_ALL = { cleanup: "delete", retentionMs: null, retentionBytes: null } as const;
 
-export class TopicCopy {
-  readonly #session: Session;
+export class MirroredTopic {
+  readonly #session: MirrorSession;
   readonly #pair: TopicPair;
   readonly #cursors: TopicCursors;
   /** The source has described its topic at this time or later. */
@@ -28,7 +28,7 @@ export class TopicCopy {
   #settings: Partial<TopicSettings>;
 
   private constructor(
-    session: Session,
+    session: MirrorSession,
     pair: TopicPair,
     cursors: TopicCursors,
     describedMs: number,
@@ -41,7 +41,7 @@ export class TopicCopy {
     this.#partitions = this.#makePartitions();
   }
 
-  static async open(session: Session, name: string): Promise<TopicCopy> {
+  static async open(session: MirrorSession, name: string): Promise<MirroredTopic> {
     const { source, target, clock } = session;
     const describedMs = clock.wallNow();
     const from = await source.describeAgain({ name });
@@ -67,7 +67,7 @@ export class TopicCopy {
     await cursors.old.deleteUnused();
     const lookMs = Math.min(session.pollMs, deletions.everyMs / 2);
     const pair = { from, to, origins, deletions, lookMs, isContinued: cursors.isContinued };
-    const copy = new TopicCopy(session, pair, cursors, describedMs);
+    const copy = new MirroredTopic(session, pair, cursors, describedMs);
     if (to.partitions.length < from.partitions.length) await copy.#grow(from.partitions.length);
     return copy;
   }

@@ -6,13 +6,13 @@ import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { Bookmark } from "./bookmark.ts";
 import { OldTopicCursors } from "./old-cursors.ts";
 import { findOtherMirrors, Positions, topicPrefix } from "./positions.ts";
-import { type Epochs, Producer } from "./producer.ts";
+import { type Epochs, MirrorProducer } from "./producer.ts";
 import { otherMirrorError, restoredError } from "./restored-source.ts";
-import type { Session } from "./session.ts";
+import type { MirrorSession } from "./session.ts";
 
 export class TopicCursors {
   readonly old: OldTopicCursors;
-  readonly #session: Session;
+  readonly #session: MirrorSession;
   readonly #from: TopicDescription;
   readonly #to: TopicDescription;
   readonly #cursors: readonly Cursor[];
@@ -24,7 +24,7 @@ export class TopicCursors {
   #firstId = 0;
 
   private constructor(
-    session: Session,
+    session: MirrorSession,
     from: TopicDescription,
     to: TopicDescription,
     cursors: readonly Cursor[],
@@ -40,7 +40,7 @@ export class TopicCursors {
 
   /** Rejects if the target's topic is the copy of another source. */
   static async open(
-    session: Session,
+    session: MirrorSession,
     from: TopicDescription,
     to: TopicDescription,
   ): Promise<TopicCursors> {
@@ -71,7 +71,7 @@ export class TopicCursors {
       // A new source topic keeps the producers, so that it fences the late appends of the old one.
       const name =
         this.#to.name === DEFAULT_TOPIC ? topic : `${topic}/${this.#firstId}/${partition}`;
-      const producer = new Producer(target, this.#to, partition, name, epochs);
+      const producer = new MirrorProducer(target, this.#to, partition, name, epochs);
       const positions = new Positions(target, `${this.#copy}/${this.#from.id}/${partition}`, []);
       return new Bookmark(producer, positions, this.old.bookmark(partition));
     });

@@ -1,7 +1,7 @@
 // Each finding, from a healthy cluster with one thing changed.
 
 import { expect, test } from "vitest";
-import { type ClusterView, diagnose } from "../../src/agent/checkup/diagnosis.ts";
+import { type DiagnosedCluster, diagnose } from "../../src/agent/checkup/diagnosis.ts";
 import { FEATURE_LEVEL_MAX } from "../../src/core/base/features.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import { EMPTY_SETUP, type ReportedSetup, setupOf } from "../../src/core/base/member-setup.ts";
@@ -21,8 +21,8 @@ const HEALTHY = {
 };
 const NO_USERS = { isSuspended: false, doubled: [], separate: [], passwordless: [], certified: [] };
 
-type Change = Partial<ReportedSetup & ClusterView["members"][number]>;
-type Changes = Partial<Record<"all" | "n1" | "n2" | "n3", Change> & ClusterView>;
+type Change = Partial<ReportedSetup & DiagnosedCluster["members"][number]>;
+type Changes = Partial<Record<"all" | "n1" | "n2" | "n3", Change> & DiagnosedCluster>;
 
 test.each<[Changes, string]>([
   [{}, ""],

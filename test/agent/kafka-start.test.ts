@@ -5,7 +5,7 @@ import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { setMark } from "../../src/agent/kafka-start/mark.ts";
-import { planStart, type Start } from "../../src/agent/kafka-start/plan.ts";
+import { planStart, type StartContext } from "../../src/agent/kafka-start/plan.ts";
 import { parseMounts, Volumes } from "../../src/agent/kafka-start/volumes.ts";
 import { localAgentFlags } from "../../src/cli/local-agent.ts";
 import { createNode } from "../../src/exports/node.ts";
@@ -23,7 +23,7 @@ beforeAll(async () => {
   }
 });
 
-interface Service extends Partial<Pick<Start, "command" | "mayBeAgent">> {
+interface Service extends Partial<Pick<StartContext, "command" | "mayBeAgent">> {
   readonly env?: Record<string, string>;
   /** Beside the image's own two, which have no names. */
   readonly volumes?: readonly string[];

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Refusal } from "../../src/agent/config/setting-values.ts";
+import type { ValueRefusal } from "../../src/agent/config/setting-values.ts";
 import { topicList } from "../../src/agent/config/topic-list.ts";
 
 test.each<[unknown]>([
@@ -24,5 +24,5 @@ test.each<[unknown, string]>([
   ["a:retention=7", "retention: expected a time"],
   [[{ a: "3" }], "expected NAME"],
 ])("%j is refused", (given, why) => {
-  expect((topicList(given) as Refusal).why).toContain(why);
+  expect((topicList(given) as ValueRefusal).why).toContain(why);
 });

@@ -9,7 +9,7 @@ import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import type { KnownBackup } from "../../src/api/backup-format/files.ts";
+import type { EarlierBackup } from "../../src/api/backup-format/files.ts";
 import { BackupRequests } from "../../src/api/service/requests/backups.ts";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
@@ -138,7 +138,7 @@ export class ArchivedNode {
     return new Date(this.#now - 2000).toISOString();
   }
 
-  stream(known: KnownBackup) {
+  stream(known: EarlierBackup) {
     const { host, ask } = this.node;
     const release = (requestId: RequestId) => void host.offer({ kind: "cancel", requestId });
     const node = {
@@ -168,7 +168,7 @@ export class ArchivedNode {
     });
   }
 
-  async *#counted(known: KnownBackup, atFile: (name: string) => void) {
+  async *#counted(known: EarlierBackup, atFile: (name: string) => void) {
     this.sent.push(0);
     for await (const message of this.stream(known)) {
       yield message;

@@ -2,7 +2,7 @@
 // may begin their logs at different entries, as after a trim.
 
 import { messagesOf } from "../../src/agent/agent-backups.ts";
-import type { KnownBackup } from "../../src/api/backup-format/files.ts";
+import type { EarlierBackup } from "../../src/api/backup-format/files.ts";
 import type { NodeRequest } from "../../src/api/service/node-requests.ts";
 import { type BackupMessage, BackupRequests } from "../../src/api/service/requests/backups.ts";
 import { EMPTY_BYTES, freeze } from "../../src/core/base/encoding/bytes.ts";
@@ -43,7 +43,7 @@ export class BackedUpLog {
 
   /** The stream of a member whose log begins after `baseIndex`. */
   stream(
-    known: KnownBackup,
+    known: EarlierBackup,
     { member = 1, baseIndex = 0 } = {},
   ): AsyncGenerator<BackupMessage, void, undefined> {
     const answer = this.#answers(member, baseIndex);

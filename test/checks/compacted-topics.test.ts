@@ -11,7 +11,7 @@ import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/core/base
 import type { Entry } from "../../src/core/entries/entry.ts";
 import { draftOf } from "../../src/core/entries/record-batch.ts";
 import { encodeCompacted } from "../../src/core/node/wire/compaction-wire.ts";
-import { type Route, RouteBytes } from "../../src/core/node/wire/head.ts";
+import { type LinkRoute, RouteBytes } from "../../src/core/node/wire/head.ts";
 import { N1 } from "./cluster.ts";
 import { mustFail } from "./finished-run.ts";
 
@@ -61,7 +61,7 @@ describe.each([
 ] as const)("a replaced record %s", (_, isolation, transaction) => {
   mustFail(() => new ReportedProgress(), {
     "compaction-done": (r) => {
-      const route = new RouteBytes({ clusterId: "0".repeat(32), from: "a", to: "b" } as Route);
+      const route = new RouteBytes({ clusterId: "0".repeat(32), from: "a", to: "b" } as LinkRoute);
       const partitions = [[1 as PartitionId, 3 as LogIndex]] as const;
       const entries = keyed([1, 7], [1, 8]).map(({ entry }) => ({
         ...entry,

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 
 import { ChangedRows, rowsOf } from "../../src/cli/members.ts";
-import { drawMembers, type MemberRow } from "../../src/cli/members-table.ts";
+import { drawMembers, type MembersTableRow } from "../../src/cli/members-table.ts";
 import { CairnError, type ServerStatus } from "../../src/client/client.ts";
 
 type Seen = Parameters<typeof rowsOf>[0][number];
@@ -65,7 +65,7 @@ describe("a row", () => {
   });
 });
 
-const row: MemberRow = {
+const row: MembersTableRow = {
   id: "n1",
   address: "10.0.0.1:8400",
   role: "leader",

@@ -8,7 +8,7 @@ import {
   consumeGroup,
   type GroupBatch,
 } from "../../src/client/groups/group-consumer.ts";
-import { GroupMember } from "../../src/client/groups/group-member.ts";
+import { GroupParticipant } from "../../src/client/groups/group-member.ts";
 import type {
   GroupCalls,
   GroupPartition,
@@ -389,7 +389,7 @@ describe("a consumer", () => {
 test("a worker stores its note although a delayed commit has passed the offset that it has read", async () => {
   const server = start();
   const calls = new Calls(server);
-  const member = new GroupMember(calls, server.time, {
+  const member = new GroupParticipant(calls, server.time, {
     group: "g",
     instance: null,
     topics: ["a"],

@@ -8,7 +8,7 @@ import type { Fault } from "../../../src/core/base/faults.ts";
 import type { NodeId, RequestId } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { indexOfIncoming } from "../../../src/core/log/format/file-names.ts";
-import { BACKUP_RUNS, type BackupEnd } from "../../../src/core/node/requests/backups.ts";
+import { BACKUP_RUNS, type BackupEndReason } from "../../../src/core/node/requests/backups.ts";
 import { FETCHES_FULL } from "../../../src/core/node/requests/fetches.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
@@ -200,7 +200,7 @@ export class RefusalReasons extends Checker {
     const first = `${node.name} ends a backup: ${facts["why"]}`;
     const silentMs = this.#silentMs(life);
     life.backupAnsweredAt = null;
-    const reason = facts["reason"] as BackupEnd;
+    const reason = facts["reason"] as BackupEndReason;
     const isForTime = reason === "silent" || reason === "late";
     const isForRepair = reason === "entry-repaired" || reason === "archive-repair";
     if (isForTime && silentMs < this.#backupTimeoutMs * FAST_CLOCK)

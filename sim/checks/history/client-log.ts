@@ -1,6 +1,6 @@
 // Selects the calls of clients, and formats them for violations.
 
-import type { ReadFrom } from "../../../src/api/proto/rpc-messages.ts";
+import type { ReadStart } from "../../../src/api/proto/rpc-messages.ts";
 import type { Call, RecordId } from "../../clients/history.ts";
 import { describeRecord } from "../../clients/sim-record.ts";
 import { describeInstant } from "../../observe/format.ts";
@@ -99,7 +99,7 @@ function describeQuestion({ question }: Call): string {
   }
 }
 
-function describeFrom(from: ReadFrom): string {
+function describeFrom(from: ReadStart): string {
   switch (from.kind) {
     case "offset":
       return `from offset ${from.offset}`;

@@ -15,9 +15,9 @@ import type {
   StreamMessage,
 } from "../../../src/core/gossip/messages.ts";
 import type {
-  Delivery,
   GossipAnswer,
-  GossipEvent,
+  GossipDelivery,
+  GossipInput,
   GossipMember,
   GossipOutput,
   MemberEvent,
@@ -100,7 +100,7 @@ function describeStreamMessage(message: StreamMessage): string {
   }
 }
 
-export function describeEvent(event: GossipEvent): string {
+export function describeEvent(event: GossipInput): string {
   switch (event.kind) {
     case "deadline":
       return "deadline";
@@ -191,7 +191,7 @@ function describeAnswer(answer: GossipAnswer): string {
   }
 }
 
-function describeDelivery(delivery: Delivery): string {
+function describeDelivery(delivery: GossipDelivery): string {
   switch (delivery.kind) {
     case "user-event":
       return `event ${delivery.name} t${delivery.time}, ${delivery.payload.length} bytes`;

@@ -19,9 +19,9 @@ import { Gossip } from "../../../src/core/gossip/gossip.ts";
 import type { Incarnation, NodeRecord, PacketMessage } from "../../../src/core/gossip/messages.ts";
 import { LAN_PROFILE } from "../../../src/core/gossip/profiles.ts";
 import type {
-  Delivery,
   GossipAnswer,
-  GossipEvent,
+  GossipDelivery,
+  GossipInput,
   GossipOptions,
   GossipOutput,
   GossipRequestId,
@@ -67,7 +67,7 @@ interface Due {
   readonly node: string;
   /** The start of the node that the event belongs to. */
   readonly life: number;
-  readonly event: GossipEvent;
+  readonly event: GossipInput;
 }
 
 /** One end of a stream. */
@@ -80,7 +80,7 @@ interface End {
 
 export interface Turn {
   readonly at: Instant;
-  readonly event: GossipEvent;
+  readonly event: GossipInput;
   readonly output: GossipOutput | null;
 }
 
@@ -96,12 +96,12 @@ export class FleetNode {
   pausedUntil = 0 as Instant;
   /** The machine's deadline after its last step. */
   deadline: Instant;
-  readonly waiting: GossipEvent[] = [];
+  readonly waiting: GossipInput[] = [];
   /** Delays everything that it receives, like an overloaded member. */
   lag = 0 as Micros;
   readonly memberEvents: MemberEvent[] = [];
   /** User events, queries, and the results of its own queries. */
-  readonly deliveries: Delivery[] = [];
+  readonly deliveries: GossipDelivery[] = [];
   readonly answers = new Map<GossipRequestId, GossipAnswer>();
   /** Set it to a list to record the machine's events and outputs. */
   turns: Turn[] | null = null;
@@ -183,7 +183,7 @@ export class Fleet {
     return this.ask(node, (requestId) => ({ kind: "join", requestId, addresses }));
   }
 
-  ask(node: FleetNode, make: (requestId: GossipRequestId) => GossipEvent): GossipRequestId {
+  ask(node: FleetNode, make: (requestId: GossipRequestId) => GossipInput): GossipRequestId {
     this.#requests += 1;
     const requestId = this.#requests as GossipRequestId;
     this.turn(node, make(requestId));
@@ -230,7 +230,7 @@ export class Fleet {
     return false;
   }
 
-  turn(node: FleetNode, event: GossipEvent): void {
+  turn(node: FleetNode, event: GossipInput): void {
     if (!node.isUp) return;
     if (this.now < node.pausedUntil) {
       if (event.kind !== "deadline") node.waiting.push(event);
@@ -258,7 +258,7 @@ export class Fleet {
     return others.every((node) => node.statusOf(name) === status);
   }
 
-  #take(node: FleetNode, event: GossipEvent, reported: string): void {
+  #take(node: FleetNode, event: GossipInput, reported: string): void {
     const output = node.gossip.takeOutput();
     node.turns?.push({ at: this.now, event, output });
     if (this.transcript !== null && (output !== null || !reported.endsWith("deadline"))) {
@@ -343,17 +343,17 @@ export class Fleet {
     return this.nodes.find(({ isUp, key }) => isUp && key === wanted) ?? null;
   }
 
-  #later(to: FleetNode | End, event: GossipEvent, more = 0): void {
+  #later(to: FleetNode | End, event: GossipInput, more = 0): void {
     const latency = this.#prng.between(100, this.latencyMax) + more;
     this.#put(to, event, latency as Micros);
   }
 
   /** Keeps the events of a stream in order. */
-  #laterInOrder(to: End, event: GossipEvent): void {
+  #laterInOrder(to: End, event: GossipInput): void {
     this.#put(to, event, this.latencyMax);
   }
 
-  #put(to: FleetNode | End, event: GossipEvent, latency: Micros): void {
+  #put(to: FleetNode | End, event: GossipInput, latency: Micros): void {
     const key = to instanceof FleetNode ? to.key : to.node;
     const lag = this.nodes.find((node) => node.key === key)?.lag ?? 0;
     this.#order += 1;

@@ -6,7 +6,7 @@ import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
 import type { Micros } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import type { QueryFilter } from "../../../src/core/gossip/messages.ts";
-import type { Delivery, GossipRequestId } from "../../../src/core/gossip/protocol.ts";
+import type { GossipDelivery, GossipRequestId } from "../../../src/core/gossip/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { Fleet, type FleetNode, id, seconds } from "./fleet.ts";
 
@@ -106,7 +106,7 @@ export class Senders {
     for (const received of node.deliveries.slice(from)) this.#received(node, received);
   }
 
-  #received(node: FleetNode, received: Delivery): void {
+  #received(node: FleetNode, received: GossipDelivery): void {
     if (received.kind === "user-event") {
       const key = `${node.name}/${node.life}`;
       const reported = this.#reported.get(key) ?? new Set();
@@ -124,7 +124,7 @@ export class Senders {
     } else this.#replied(received);
   }
 
-  #replied(received: Extract<Delivery, { requestId: unknown }>): void {
+  #replied(received: Extract<GossipDelivery, { requestId: unknown }>): void {
     const asked = this.#asked.get(received.requestId);
     demand(asked?.ends === 0, "a reply belongs to a query that is running");
     if (received.kind === "query-ended") {

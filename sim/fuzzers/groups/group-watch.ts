@@ -4,8 +4,8 @@ import type { PartitionId } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import type { Generation } from "../../../src/core/entries/groups.ts";
 import type {
+  DescribedGroup,
   GroupAnswer,
-  GroupDescription,
   GroupRequest,
   Timeouts,
 } from "../../../src/core/groups/group-requests.ts";
@@ -28,7 +28,7 @@ export interface GroupScene {
   /** The last generation in the log, and the one that is proposed. */
   readonly logged: Generation;
   readonly pending: Generation | null;
-  readonly view: GroupDescription | null;
+  readonly view: DescribedGroup | null;
   partitionsOf(topic: string): readonly PartitionId[];
 }
 

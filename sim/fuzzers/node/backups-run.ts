@@ -9,7 +9,7 @@ import { type Entry, pointAfter } from "../../../src/core/entries/entry.ts";
 import { OutputDraft } from "../../../src/core/node/output.ts";
 import {
   BACKUP_TIMEOUT,
-  type BackupSource,
+  type BackupReplica,
   Backups,
 } from "../../../src/core/node/requests/backups.ts";
 import type { Answer, BackupBase, BackupPart } from "../../../src/core/ports/client-requests.ts";
@@ -49,7 +49,7 @@ export class BackupsRun {
   constructor(prng: Prng) {
     this.#prng = prng;
     const later = (read: () => void) => void this.#reads.push(read);
-    const calls: Pick<BackupSource, "pin" | "read" | "readBase" | "readBasePart"> = {
+    const calls: Pick<BackupReplica, "pin" | "read" | "readBase" | "readBasePart"> = {
       pin: (from) => {
         this.#pin = from;
       },
@@ -94,7 +94,7 @@ export class BackupsRun {
         topics: {},
       }),
     });
-    this.#backups = new Backups(source as unknown as BackupSource, this.#output);
+    this.#backups = new Backups(source as unknown as BackupReplica, this.#output);
   }
 
   step(): void {

@@ -18,9 +18,9 @@ import {
 import type { Founding } from "../../../src/core/entries/founding.ts";
 import type { Greeting } from "../../../src/core/node/links/links.ts";
 import {
-  type Change,
   type ChangeStep,
   planChange,
+  type RequestedChange,
 } from "../../../src/core/node/membership/change-plan.ts";
 import type { ClusterInfo } from "../../../src/core/node/wire/cluster-info.ts";
 import { describeFields, describeValue } from "../../observe/format.ts";
@@ -103,13 +103,13 @@ export class ChangePlanRun {
   end(): void {}
 
   /** Many of these make no sense for the present members, and must be refused. */
-  #drawChange(name: NodeId): Change {
+  #drawChange(name: NodeId): RequestedChange {
     const prng = this.#prng;
     const by = prng.chance(1, 3) ? ({ byDiscovery: true } as const) : {};
     const withName = prng.pick([name, prng.pick(NAMES)]);
     const [names, count] = [prng.shuffled(NAMES), prng.below(NAMES.length)];
     const { address } = this.#node(name);
-    return prng.pick<Change>([
+    return prng.pick<RequestedChange>([
       { kind: "add", name, address, asVoter: true, ...by },
       { kind: "add", name, address, asVoter: prng.chance(1, 2), ...by },
       { kind: "remove", name, ...by },
@@ -120,7 +120,7 @@ export class ChangePlanRun {
   }
 
   /** Plans and commits steps until the change is done, stops, or is given up. */
-  #perform(change: Change): void {
+  #perform(change: RequestedChange): void {
     const before = this.#membership;
     for (let count = 0; ; count++) {
       const step = this.#plan(change, count > 0);
@@ -155,7 +155,7 @@ export class ChangePlanRun {
     });
   }
 
-  #plan(change: Change, isBegun: boolean): ChangeStep {
+  #plan(change: RequestedChange, isBegun: boolean): ChangeStep {
     const self = this.#leader;
     const others = [...this.#nodes.values()].filter(({ id }) => id !== self && this.#isUp(id));
     const view = {
@@ -177,7 +177,7 @@ export class ChangePlanRun {
   }
 
   /** Checks one step, and commits it. */
-  #commitStep(change: Change, next: Membership): void {
+  #commitStep(change: RequestedChange, next: Membership): void {
     const last = this.#membership;
     const facts = { change, last: withoutFounding(last), next: withoutFounding(next) };
     demandSame("what is wrong with a planned membership", brokenMembership(next), null);
@@ -220,7 +220,7 @@ export class ChangePlanRun {
   }
 
   /** A change may wait for a node that it names, for a member that is down, or for another leader. */
-  #mayWait(change: Change): boolean {
+  #mayWait(change: RequestedChange): boolean {
     const { members } = this.#membership;
     if (namesIn(change).some((name) => this.#node(name).state !== "up")) return true;
     if (members.some(({ id }) => !this.#isUp(id))) return true;
@@ -230,7 +230,7 @@ export class ChangePlanRun {
   }
 
   /** A change may be refused if it names no member, leaves no voter, or adds a node that must not join. */
-  #mayRefuse(change: Change): boolean {
+  #mayRefuse(change: RequestedChange): boolean {
     const membership = this.#membership;
     const { voters } = membership;
     if (namesIn(change).some((name) => this.#node(name).state === "old-log")) return true;
@@ -246,7 +246,7 @@ export class ChangePlanRun {
     return role === "none" || (role === "voter" && voters.length === 1 && kind !== "promote");
   }
 
-  #hasItsEffect(change: Change, before: Membership): boolean {
+  #hasItsEffect(change: RequestedChange, before: Membership): boolean {
     const after = this.#membership;
     if (change.kind === "identify") return true;
     if (change.kind === "set") {
@@ -307,7 +307,7 @@ function withoutFounding({ founding: _, ...members }: Membership): object {
 }
 
 /** The nodes that a change is about. */
-function namesIn(change: Change): readonly NodeId[] {
+function namesIn(change: RequestedChange): readonly NodeId[] {
   if (change.kind === "replace") return [change.name, change.withName];
   return "name" in change ? [change.name] : NAMES;
 }

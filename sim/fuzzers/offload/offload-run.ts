@@ -9,9 +9,9 @@ import { controlDraft } from "../../../src/core/entries/control.ts";
 import type { NodeContext } from "../../../src/core/node/context.ts";
 import { claimsFolderOf, nonceOf } from "../../../src/core/node/offload/claims.ts";
 import { ObjectExpiry } from "../../../src/core/node/offload/expiry.ts";
-import { Job } from "../../../src/core/node/offload/job.ts";
+import { OffloadJob } from "../../../src/core/node/offload/job.ts";
 import { ObjectTotals } from "../../../src/core/node/offload/status.ts";
-import { Steps } from "../../../src/core/node/offload/steps.ts";
+import { OffloadSteps } from "../../../src/core/node/offload/steps.ts";
 import { StoreCheck } from "../../../src/core/node/offload/store-check.ts";
 import { ObjectSweep } from "../../../src/core/node/offload/sweep.ts";
 import { LATEST } from "../../../src/core/state/history.ts";
@@ -49,7 +49,7 @@ export class OffloadRun {
   readonly #topic: OffloadedTopic;
   readonly #readers: ObjectReaders;
   readonly #sweep: ObjectSweep;
-  readonly #jobs: readonly Job[];
+  readonly #jobs: readonly OffloadJob[];
   readonly #retentionMs: number | null;
   readonly #keepMs: number;
   /** When no entry had dropped each object yet. */
@@ -71,7 +71,7 @@ export class OffloadRun {
     this.#topic = new OffloadedTopic(prng, log, this.#store, this.#retentionMs);
     this.#readers = new ObjectReaders(prng, log, this.#store, this.#topic);
     const context = this.#makeContext();
-    const steps = new Steps(context);
+    const steps = new OffloadSteps(context);
     const check = new StoreCheck(steps, new ObjectTotals());
     const retention = {
       ageLimitOf: (_: unknown, limitMs: number) => limitMs,
@@ -80,8 +80,8 @@ export class OffloadRun {
     const expiry = new ObjectExpiry(steps, check, retention);
     this.#sweep = new ObjectSweep(steps, check, retention);
     this.#jobs = [
-      new Job(context, "expiry", () => expiry.round()),
-      new Job(context, "deletion", () => this.#sweep.round()),
+      new OffloadJob(context, "expiry", () => expiry.round()),
+      new OffloadJob(context, "deletion", () => this.#sweep.round()),
     ];
   }
 

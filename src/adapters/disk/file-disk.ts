@@ -36,7 +36,7 @@ import { readEach, readNow, writeFully } from "./file-transfer.ts";
 import { checkNamed, type OpenFile, OpenFiles } from "./open-files.ts";
 import { ReadThread } from "./read-thread.ts";
 import { isShortage, Shortages } from "./shortages.ts";
-import { type Read, UnreadableFiles } from "./unreadable-files.ts";
+import { type DiskRead, UnreadableFiles } from "./unreadable-files.ts";
 
 const fdatasyncAsync = promisify(fdatasync);
 const fsyncAsync = promisify(fsync);
@@ -95,7 +95,7 @@ export class FileDisk implements Disk {
   /** The last operation submitted for a file, if it is a write that has not begun. */
   readonly #waiting = new Map<string, WaitingWrite>();
   /** The last operations submitted for a file, if they are reads that have not begun. */
-  readonly #waitingReads = new Map<string, Read[]>();
+  readonly #waitingReads = new Map<string, DiskRead[]>();
   readonly #direct: DirectWrites;
   readonly #directReads: DirectReads;
   readonly #readThread = new ReadThread();
@@ -145,7 +145,7 @@ export class FileDisk implements Disk {
   }
 
   /** PERF: the promises of the usual way cost more than a small read from the page cache. */
-  #maybeReadNow(read: Read): boolean {
+  #maybeReadNow(read: DiskRead): boolean {
     const open = this.#tails.has(read.file) ? null : this.#files.maybeOpen(read.file);
     const bytes = open && readNow(open.fd, rangesOf(read), this.#directReads);
     if (bytes === null) return false;
@@ -268,14 +268,14 @@ export class FileDisk implements Disk {
     return true;
   }
 
-  #maybeJoinRead(read: Read): boolean {
+  #maybeJoinRead(read: DiskRead): boolean {
     const reads = this.#waitingReads.get(read.file);
     reads?.push(read);
     return reads !== undefined;
   }
 
   /** Performs a read, and those that join it before it begins. */
-  async #runReads(first: Read, earlier: Promise<void> | undefined): Promise<void> {
+  async #runReads(first: DiskRead, earlier: Promise<void> | undefined): Promise<void> {
     const { file } = first;
     const reads = [first];
     this.#waitingReads.set(file, reads);
@@ -506,7 +506,7 @@ export class FileDisk implements Disk {
   }
 }
 
-function rangesOf({ position, length, more = [] }: Read): FileRange[] {
+function rangesOf({ position, length, more = [] }: DiskRead): FileRange[] {
   return [{ position, length }, ...more];
 }
 

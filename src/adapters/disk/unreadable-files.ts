@@ -6,7 +6,7 @@ import type { DiskOperation } from "../../core/base/disk.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
-export type Read = Extract<DiskOperation, { kind: "read-at" }>;
+export type DiskRead = Extract<DiskOperation, { kind: "read-at" }>;
 
 const POLL_INTERVAL_MS = 5000;
 const REMEDY =
@@ -15,13 +15,13 @@ const REMEDY =
 
 export class UnreadableFiles {
   readonly #telemetry: Telemetry;
-  readonly #read: (read: Read) => Promise<unknown>;
-  readonly #files = new Map<string, { readonly read: Read; readonly why: string }>();
+  readonly #read: (read: DiskRead) => Promise<unknown>;
+  readonly #files = new Map<string, { readonly read: DiskRead; readonly why: string }>();
   #interval: SharedInterval | null = null;
   #isPolling = false;
 
   /** `read` rejects with the system's error. */
-  constructor(telemetry: Telemetry, read: (read: Read) => Promise<unknown>) {
+  constructor(telemetry: Telemetry, read: (read: DiskRead) => Promise<unknown>) {
     this.#telemetry = telemetry;
     this.#read = read;
   }
@@ -35,7 +35,7 @@ export class UnreadableFiles {
     return `${file} cannot be read: ${why}${others}`;
   }
 
-  failed(read: Read, error: unknown): void {
+  failed(read: DiskRead, error: unknown): void {
     // It was trimmed meanwhile.
     if (isGone(error) || this.#files.has(read.file)) return;
     const why = error instanceof Error ? error.message : String(error);

@@ -6,7 +6,7 @@ import type { ServerHttp2Stream } from "node:http2";
 import { status as Status } from "@grpc/grpc-js";
 import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
 import { assertSum } from "../../api/service/memory/budget.ts";
-import { Pace } from "../../api/service/memory/pace.ts";
+import { TransferPace } from "../../api/service/memory/pace.ts";
 import type { Fault } from "../../core/base/faults.ts";
 
 /** A call may hold this much without the pool. */
@@ -32,7 +32,7 @@ export interface ArrivingCall {
 
 interface Charge {
   bytes: number;
-  readonly pace: Pace;
+  readonly pace: TransferPace;
 }
 
 export class Arrivals {
@@ -71,7 +71,7 @@ export class Arrivals {
       return;
     }
     const now = this.#nowMs() * 1000;
-    const charge = this.#calls.get(call) ?? { bytes: 0, pace: new Pace(now) };
+    const charge = this.#calls.get(call) ?? { bytes: 0, pace: new TransferPace(now) };
     if (bytes === charge.bytes) return;
     charge.pace.moved(Math.abs(bytes - charge.bytes), now);
     this.#bytes += bytes - charge.bytes;

@@ -13,7 +13,7 @@ const CODECS: ReadonlyMap<string, typeof gunzip> = new Map([
 /** The message, or the status that ends its call. Null if the call no longer wanted it. */
 export type Decompressed = Buffer | SentStatus | null;
 
-export class Decompressor {
+export class MessageDecompressor {
   #last: Promise<void> = Promise.resolve();
 
   /** `take` is called when it is the message's turn, so the queue itself holds no bytes. */

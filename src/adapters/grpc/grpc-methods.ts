@@ -1,7 +1,7 @@
 // Says for each RPC which part of the service answers it. A method that is missing here is a type
 // error.
 
-import type { KnownBackup } from "../../api/backup-format/files.ts";
+import type { EarlierBackup } from "../../api/backup-format/files.ts";
 import type { FeedMessage, QueryMessage } from "../../api/gossip-host/gossip-feed.ts";
 import {
   validateKafkaSettings,
@@ -31,8 +31,8 @@ import {
   encodeProduceResponse,
   putConsumeResponse,
 } from "../../api/proto/log-v1.ts";
-import type { Codec } from "../../api/proto/message.ts";
-import type { AppendRequest, ReadResponse, TopicRequest } from "../../api/proto/rpc-messages.ts";
+import type { ProtoCodec } from "../../api/proto/message.ts";
+import type { AppendRpcRequest, ReadResponse, TopicRequest } from "../../api/proto/rpc-messages.ts";
 import { GET_SERVER_PATH, RPC } from "../../api/proto/rpcs.ts";
 import { appendOnce } from "../../api/service/appends/append-once.ts";
 import type { Caller } from "../../api/service/caller.ts";
@@ -76,7 +76,7 @@ type Handler<Request, Response> = (caller: Caller, request: Request) => Promise<
 /** A unary RPC with generated codecs needs only a handler. The others choose a kind of method. */
 type Method<Rpc> = Rpc extends {
   readonly isStream: false;
-  readonly request: Codec<infer Request>;
+  readonly request: ProtoCodec<infer Request>;
   readonly response: { encode(response: infer Response): Buffer };
 }
   ? Handler<Request, Response> | ServedMethod
@@ -107,7 +107,7 @@ export function grpcMethods(
   const served = (name: Name): ServedMethod => {
     const method = methods[name];
     if (typeof method !== "function") return method;
-    const codecs = RPC[name] as Record<"request" | "response", Codec<unknown>>;
+    const codecs = RPC[name] as Record<"request" | "response", ProtoCodec<unknown>>;
     return unaryInSlices(service.slices, codecs, method as Handler<unknown, unknown>);
   };
   const names = Object.keys(RPC) as Name[];
@@ -259,12 +259,12 @@ function cursorOf({ timestamp, ...cursor }: CursorInfo): Cursor {
 }
 
 /** A malformed batch fails by itself. Each is decoded only when the service takes it. */
-function decodeAppendBatches(bytes: Buffer): Iterable<AppendRequest | Fault> | Malformed {
+function decodeAppendBatches(bytes: Buffer): Iterable<AppendRpcRequest | Fault> | Malformed {
   const request = appendBatchesRequest.decode(bytes);
   return isFault(request) ? request : decodeAppends(request.appends);
 }
 
-function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRequest | Fault> {
+function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRpcRequest | Fault> {
   for (const bytes of appends) {
     const request = decodeAppendInPlace(bytes);
     yield request;
@@ -433,7 +433,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
       const writer = new StreamWriter(call, frameOne(RPC.Backup.response.encode));
       const sink = { write: (message: BackupResponse) => writer.write([message]) };
       const { isScheduled, ...known } = request;
-      return backups.stream(caller, sink, known as KnownBackup, isScheduled);
+      return backups.stream(caller, sink, known as EarlierBackup, isScheduled);
     }),
   };
 }

@@ -8,7 +8,7 @@ import {
   STATUS_DETAILS_TRAILER,
   type StatusDetail,
 } from "../../api/proto/rpc-status.ts";
-import { ERROR_DOMAIN, GRPC, type StatusAnswer, statusOf } from "../../api/service/fault-status.ts";
+import { ERROR_DOMAIN, type FaultStatus, GRPC, statusOf } from "../../api/service/fault-status.ts";
 import { type Fault, isFault } from "../../core/base/faults.ts";
 
 /** The leader's address, in answers of followers that refuse a call. */
@@ -65,7 +65,7 @@ export function statusForClient(status: SentStatus, path: string, client: Metada
   return { ...status, code, metadata };
 }
 
-function detailsOf(answer: StatusAnswer): StatusDetail[] {
+function detailsOf(answer: FaultStatus): StatusDetail[] {
   const { reason, facts, retryAfterMs, localized } = answer;
   const details: StatusDetail[] = [];
   // It must be first: some clients of log.v1 show the first detail to the user.

@@ -13,7 +13,7 @@ import { STREAM_REFUSED } from "./arrivals.ts";
 import type {
   DuplexCall,
   DuplexListener,
-  Respond,
+  RespondToCall,
   ServedMethod,
   ServedMethods,
   WritableCall,
@@ -64,7 +64,7 @@ function methodsOf(library: Library): ReadonlyMap<string, Method> {
   return byPath;
 }
 
-function serveUnary(method: () => Method, bytes: Buffer, respond: Respond): void {
+function serveUnary(method: () => Method, bytes: Buffer, respond: RespondToCall): void {
   withRequest(method, bytes, respond, (request) => {
     method().handle({ request }, (error, response) => {
       if (error === null) respond(null, method().responseSerialize(response));

@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { status as Status } from "@grpc/grpc-js";
 import type { LogService } from "../../api/service/log-service.ts";
 import { type Arrivals, type ArrivingCall, afterEachChunk } from "./arrivals.ts";
-import type { Decompressed, Decompressor } from "./decompressor.ts";
+import type { Decompressed, MessageDecompressor } from "./decompressor.ts";
 import { type CallWatch, within } from "./grpc-interceptor.ts";
 import type { SentStatus } from "./grpc-status.ts";
 import { showProgress } from "./http2-sessions.ts";
@@ -20,7 +20,7 @@ export interface ReaderParts {
   readonly service: LogService;
   readonly messageBytesMax: number;
   readonly arrivals: Arrivals;
-  readonly decompressor: Decompressor;
+  readonly decompressor: MessageDecompressor;
 }
 
 /** The call that gets the requests. */

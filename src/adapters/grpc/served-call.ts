@@ -14,10 +14,10 @@ import type { Caller } from "../../api/service/caller.ts";
 import { callerOf, type ServedMethod } from "./grpc-gate.ts";
 import {
   beginWatches,
+  type CallConnection,
   type CallGuard,
   type CallWatch,
   type CallWatcher,
-  type Connection,
   within,
 } from "./grpc-interceptor.ts";
 import { grpcStatusOf, type SentStatus, statusForClient } from "./grpc-status.ts";
@@ -52,7 +52,7 @@ export abstract class ServedCall implements ReadingCall {
   readonly #parts: CallParts;
   readonly #kind: ServedMethod["kind"];
   readonly #metadata: Metadata;
-  readonly #connection: Connection;
+  readonly #connection: CallConnection;
   readonly #timeoutHeader: string | undefined;
   #timer: NodeJS.Timeout | undefined = undefined;
   #hasEnded = false;
@@ -207,10 +207,10 @@ function timeoutMsOf(header: string | undefined): number | null {
   return ms > TIMEOUT_MS_MAX ? Number.POSITIVE_INFINITY : ms;
 }
 
-const connections = new WeakMap<Http2Session, Connection>();
+const connections = new WeakMap<Http2Session, CallConnection>();
 
 /** PERF: each property of `session.socket` is read through a proxy, so they are read once. */
-function connectionOf(session: Http2Session): Connection {
+function connectionOf(session: Http2Session): CallConnection {
   const known = connections.get(session);
   if (known !== undefined) return known;
   const { socket } = session;

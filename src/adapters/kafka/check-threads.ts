@@ -3,9 +3,9 @@
 
 import { Worker } from "node:worker_threads";
 import type {
+  BatchVerdict,
   CheckJob,
   CheckThreads,
-  Verdict,
 } from "../../api/kafka/broker/records/batch-checks.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { programFile } from "../project-files.ts";
@@ -19,7 +19,7 @@ export interface CheckThreadOptions {
 
 interface Pending {
   readonly job: CheckJob;
-  readonly done: (verdicts: readonly Verdict[]) => void;
+  readonly done: (verdicts: readonly BatchVerdict[]) => void;
 }
 
 interface Thread {
@@ -104,7 +104,7 @@ export class CheckThreadPool implements CheckThreads {
       if (thread.pending.length === 0) void this.#end(thread);
     }, this.#options.idleMs).unref();
     const thread: Thread = { worker, pending: [], idleTimer };
-    worker.on("message", (verdicts: Verdict[]) => {
+    worker.on("message", (verdicts: BatchVerdict[]) => {
       if (!this.#threads.has(thread)) return;
       idleTimer.refresh();
       thread.pending.shift()?.done(verdicts);

@@ -22,8 +22,8 @@ export interface Credential {
   readonly serverKey: Buffer;
 }
 
-export type Credentials = Readonly<Partial<Record<ScramMechanism, Credential>>>;
-export type Users = ReadonlyMap<string, Credentials>;
+export type ScramCredentials = Readonly<Partial<Record<ScramMechanism, Credential>>>;
+export type Users = ReadonlyMap<string, ScramCredentials>;
 
 /** Like Kafka, it does not normalize the password. */
 export async function deriveCredential(
@@ -48,10 +48,12 @@ export function scramKeys(
   return { storedKey, serverKey: keyOf("Server Key") };
 }
 
-const decoded = new WeakMap<readonly StoredCredential[], Credentials>();
+const decoded = new WeakMap<readonly StoredCredential[], ScramCredentials>();
 
 /** The credentials of one user of the log. The result is the same object until they change. */
-export function credentialsIn(stored: readonly StoredCredential[] = []): Credentials | undefined {
+export function credentialsIn(
+  stored: readonly StoredCredential[] = [],
+): ScramCredentials | undefined {
   if (stored.length > 0 && !decoded.has(stored)) {
     const pairs = stored.map(({ mechanism, iterations, ...hex }) => {
       const [salt, storedKey, serverKey] = [hex.salt, hex.storedKey, hex.serverKey].map((text) =>
@@ -64,7 +66,7 @@ export function credentialsIn(stored: readonly StoredCredential[] = []): Credent
   return decoded.get(stored);
 }
 
-export async function credentialsOf(password: string): Promise<Credentials> {
+export async function credentialsOf(password: string): Promise<ScramCredentials> {
   const derived = SCRAM_MECHANISMS.map(async (name) => [
     name,
     await deriveCredential(name, password),
@@ -89,7 +91,7 @@ export function formatUsers(users: Users): string {
 export function parseUsers(text: string): Users | string {
   // A file that is being copied must not disconnect everyone.
   if (text === "") return "it is empty";
-  const users = new Map<string, Credentials>();
+  const users = new Map<string, ScramCredentials>();
   for (const [at, line] of text.split(/\r\n|\r|\n/).entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
     const [name = "", given, count, ...keys] = line.trim().split(/\s+/);

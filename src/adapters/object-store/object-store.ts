@@ -4,7 +4,7 @@
 
 import { equalBytes } from "../../core/base/encoding/bytes.ts";
 
-export interface StoredObject {
+export interface ObjectInfo {
   readonly key: string;
   readonly bytes: number;
   /** When it was written, by the store's clock, in ms. */
@@ -13,7 +13,7 @@ export interface StoredObject {
 
 /** A page may be empty although more follow. */
 export interface ObjectPage {
-  readonly objects: readonly StoredObject[];
+  readonly objects: readonly ObjectInfo[];
   /** The token of the next page; null after the last. */
   readonly next: string | null;
 }
@@ -28,7 +28,7 @@ export interface ObjectStore {
   /** For people, such as s3://bucket/path. */
   readonly name: string;
   /** Null if there is no such object. */
-  get(key: string, download?: Download): Promise<Uint8Array | null>;
+  get(key: string, download?: PartialRead): Promise<Uint8Array | null>;
   /** With `isNew` it replaces nothing: false if the object exists. */
   put(key: string, bytes: Uint8Array, isNew?: boolean): Promise<boolean>;
   /** One page of objects, in any order. `token` is null for the first. */
@@ -49,7 +49,7 @@ export interface Watch {
 const ADVANCE_BYTES = 16 * 1024;
 
 /** What the attempts of one read have received so far. */
-export class Download {
+export class PartialRead {
   parts: Uint8Array[] = [];
   bytes = 0;
   #version: string | undefined;
@@ -89,7 +89,7 @@ export interface RangeStore {
     position: number,
     length: number,
     watch: Watch,
-    download: Download,
+    download: PartialRead,
   ): Promise<Uint8Array | null>;
   write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void>;
   list(prefix: string, token: string | null, watch: Watch): Promise<ObjectPage>;
@@ -143,7 +143,7 @@ export class RetryingStore implements ObjectStore {
   }
 
   get(key: string): Promise<Uint8Array | null> {
-    const download = new Download();
+    const download = new PartialRead();
     return this.#retry(() => this.#store.get(key, download), download);
   }
 
@@ -174,7 +174,7 @@ export class RetryingStore implements ObjectStore {
     return this.#retry(() => this.#store.remove(key));
   }
 
-  async #retry<Result>(attempt: () => Promise<Result>, download?: Download): Promise<Result> {
+  async #retry<Result>(attempt: () => Promise<Result>, download?: PartialRead): Promise<Result> {
     const { now, sleep, random } = this.#time;
     // From the first failure on: a slow transfer may take longer than all retries.
     let begunMs: number | null = null;

@@ -14,7 +14,7 @@ import type {
   StoreResult,
 } from "../../core/ports/object-store.ts";
 import { chunksOf, nameOfContent, type ObjectKey, storedRangeOf } from "./object-cipher.ts";
-import { Download, type RangeStore, StoreError, type Watch } from "./object-store.ts";
+import { PartialRead, type RangeStore, StoreError, type Watch } from "./object-store.ts";
 import { SilenceLimit } from "./silence-limit.ts";
 
 /** Null stands for the line `none`, which allows objects that are not encrypted. */
@@ -184,7 +184,7 @@ export class OffloadStore implements ObjectStorePort {
 
   async #retry<Result>(kind: Kind, bytes: number, work: Work<Result>): Promise<Result> {
     const limit = this.#limits[kind === "get" || kind === "put" ? kind : "other"];
-    const download = new Download();
+    const download = new PartialRead();
     const attempt = () => limit.run(this.#closed.signal, (watch) => work(watch, download));
     for (let failures = 0, sinceMs = performance.now(); ; failures++) {
       await this.#awaitThrottle();
@@ -228,7 +228,7 @@ export class OffloadStore implements ObjectStorePort {
   }
 }
 
-type Work<Result> = (watch: Watch, download: Download) => Promise<Result>;
+type Work<Result> = (watch: Watch, download: PartialRead) => Promise<Result>;
 
 function failure(reason: StoreFailure["reason"], what: string): StoreFailure {
   return { kind: "failed", reason, what };

@@ -4,7 +4,7 @@
 import type { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 import type { GetObjectCommandOutput } from "@aws-sdk/client-s3";
-import { type Download, StoreError, type Watch } from "./object-store.ts";
+import { type PartialRead, StoreError, type Watch } from "./object-store.ts";
 
 const PARTIAL_CONTENT = 206;
 
@@ -12,7 +12,7 @@ const PARTIAL_CONTENT = 206;
 export async function receive(
   answer: GetObjectCommandOutput,
   [start, end]: readonly [number, number],
-  download: Download,
+  download: PartialRead,
   { signal, moved }: Watch,
 ): Promise<void> {
   const body = answer.Body as Readable;

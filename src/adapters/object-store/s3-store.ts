@@ -16,9 +16,9 @@ import { http } from "../node-http.ts";
 import { lookup } from "../sockets/name-lookups.ts";
 import { chunksOf, hashOf } from "./object-cipher.ts";
 import {
-  Download,
   type ObjectPage,
   type ObjectStore,
+  PartialRead,
   type RangeStore,
   StoreError,
   type Watch,
@@ -136,7 +136,7 @@ export class S3Store implements ObjectStore, RangeStore {
     return store;
   }
 
-  get(key: string, download: Download = new Download()): Promise<Uint8Array | null> {
+  get(key: string, download: PartialRead = new PartialRead()): Promise<Uint8Array | null> {
     return this.read(key, 0, Infinity, undefined, download);
   }
 
@@ -145,7 +145,7 @@ export class S3Store implements ObjectStore, RangeStore {
     position: number,
     length: number,
     watch: Watch | undefined,
-    download: Download,
+    download: PartialRead,
   ): Promise<Uint8Array | null> {
     const [start, end] = [position + download.bytes, position + length];
     const last = end === Infinity ? "" : end - 1;

@@ -1,6 +1,6 @@
 // A folder of an object store, as a store of its own.
 
-import type { Download, ObjectPage, ObjectStore } from "./object-store.ts";
+import type { ObjectPage, ObjectStore, PartialRead } from "./object-store.ts";
 
 export class Subfolder implements ObjectStore {
   readonly name: string;
@@ -14,7 +14,7 @@ export class Subfolder implements ObjectStore {
     this.#prefix = `${folder}/`;
   }
 
-  get(key: string, download?: Download): Promise<Uint8Array | null> {
+  get(key: string, download?: PartialRead): Promise<Uint8Array | null> {
     return this.#store.get(this.#prefix + key, download);
   }
 

@@ -7,9 +7,9 @@ import {
   BATCH_RECORDS_MAX,
   FORMATS,
   PARAMETERS,
-  type Query,
   REST_ROUTES,
-  type Route,
+  type RestQuery,
+  type RestRoute,
 } from "./rest-requests.ts";
 
 type Json = Readonly<Record<string, unknown>>;
@@ -141,7 +141,7 @@ const SCHEMAS = {
   ),
 };
 
-const QUERY: Readonly<Record<keyof Query, readonly [description: string, schema: Json]>> = {
+const QUERY: Readonly<Record<keyof RestQuery, readonly [description: string, schema: Json]>> = {
   partition: [
     "From 0. A read needs it if the topic has several. An append goes by each record's key without it.",
     COUNT,
@@ -210,7 +210,7 @@ const ENDS = {
 };
 
 /** `GET /` is left out. It has a body, which `fetch` and many proxies refuse. */
-type Described = Exclude<Route, "GET /">;
+type Described = Exclude<RestRoute, "GET /">;
 
 const OPERATIONS: Readonly<Record<Described, Operation>> = {
   "GET /topics": {

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
 import { assertSum } from "../../api/service/memory/budget.ts";
-import { Pace } from "../../api/service/memory/pace.ts";
+import { TransferPace } from "../../api/service/memory/pace.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { HttpRefusal, MALFORMED, TOO_LARGE, UNIMPLEMENTED } from "./rest-answers.ts";
 
@@ -23,7 +23,7 @@ const unpack = promisify(gunzip);
 const nowMicros = (): number => performance.now() * 1000;
 
 interface Arriving {
-  readonly pace: Pace;
+  readonly pace: TransferPace;
   readonly parts: Buffer[];
   bytes: number;
   /** Frees its memory, and ends the wait for it. */
@@ -103,7 +103,7 @@ export class BodyReader {
         }
       };
       const body: Arriving = {
-        pace: new Pace(nowMicros()),
+        pace: new TransferPace(nowMicros()),
         parts: [],
         bytes: 0,
         end: (outcome) => {

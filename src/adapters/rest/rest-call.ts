@@ -5,18 +5,18 @@ import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import type { HttpRefusal } from "./rest-answers.ts";
-import type { Exchange } from "./rest-connections.ts";
-import type { Query, RestRequest } from "./rest-requests.ts";
+import type { RestExchange } from "./rest-connections.ts";
+import type { RestQuery, RestRequest } from "./rest-requests.ts";
 
 /** A request whose route the caller may use, and whose query is valid. */
 export interface RestCall extends RestRequest {
   readonly service: LogService;
   readonly caller: Caller;
-  readonly query: Query;
+  readonly query: RestQuery;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  readonly exchange: Exchange;
+  readonly exchange: RestExchange;
 }
 
 /** Null once the request has its answer; else the error to answer with. */
-export type Outcome = Fault | HttpRefusal | null;
+export type RestOutcome = Fault | HttpRefusal | null;

@@ -10,7 +10,7 @@ import type { LoginTable } from "../sockets/login-table.ts";
 import { tcpOf } from "../tls/tls-acceptor.ts";
 
 /** A request that was admitted. */
-export interface Exchange {
+export interface RestExchange {
   readonly response: ServerResponse;
   /** Ends the request's wait for records, if it has one. */
   hurry: (() => void) | null;
@@ -26,7 +26,7 @@ export class RestConnections {
   readonly #table: ConnectionTable;
   readonly #logins: LoginTable;
   /** The last request of each connection, by its TCP socket. Node.js answers them in order. */
-  readonly #latest = new WeakMap<Socket, Exchange>();
+  readonly #latest = new WeakMap<Socket, RestExchange>();
 
   constructor(sizeMax: number, logins: LoginTable, refused: (why: string, host: string) => void) {
     this.#logins = logins;
@@ -34,7 +34,7 @@ export class RestConnections {
   }
 
   /** Returns the fault to answer with if the request's connection has no place. */
-  admit({ socket }: IncomingMessage, response: ServerResponse): Exchange | Fault {
+  admit({ socket }: IncomingMessage, response: ServerResponse): RestExchange | Fault {
     const tcp = tcpOf(socket);
     if (!this.#table.offer(tcp)) {
       response.setHeader("connection", "close");

@@ -9,11 +9,11 @@ import { preconditionOf } from "../sockets/http-rules.ts";
 import { RecordList } from "./record-list.ts";
 import { RecordWriter } from "./record-writer.ts";
 import { CHANGED } from "./rest-answers.ts";
-import type { Outcome, RestCall } from "./rest-call.ts";
-import { findPlace, type Place } from "./rest-topics.ts";
+import type { RestCall, RestOutcome } from "./rest-call.ts";
+import { findPlace, type RestPartition } from "./rest-topics.ts";
 
 /** Answers with the record at `offset` or, in a gap, the next one. */
-export async function serveRecord(call: RestCall, offset: number): Promise<Outcome> {
+export async function serveRecord(call: RestCall, offset: number): Promise<RestOutcome> {
   const { service, caller, query, request, response } = call;
   const place = await findPlace(call);
   if (isFault(place)) return place;
@@ -35,7 +35,7 @@ export async function serveRecord(call: RestCall, offset: number): Promise<Outco
 }
 
 /** Answers with the records up to the end that the partition has now, or after the wait. */
-export async function serveRecords(call: RestCall): Promise<Outcome> {
+export async function serveRecords(call: RestCall): Promise<RestOutcome> {
   const { service, caller, query, request, response } = call;
   const place = await findPlace(call);
   if (isFault(place)) return place;
@@ -61,7 +61,7 @@ export async function serveRecords(call: RestCall): Promise<Outcome> {
 /** Waits until there is a record at `offset` or after it, but at most for the query's `waitMs`. */
 async function awaitRecord(
   { service, caller, query, exchange }: RestCall,
-  { target: topic }: Place,
+  { target: topic }: RestPartition,
   offset: number,
 ): Promise<Fault | null> {
   if (query.waitMs === 0) return null;
@@ -82,7 +82,7 @@ async function awaitRecord(
   return isFault(answer) && !waiter.isGone ? answer : null;
 }
 
-function answerPrecondition(response: ServerResponse, status: 304 | 412): Outcome {
+function answerPrecondition(response: ServerResponse, status: 304 | 412): RestOutcome {
   if (status === 412) return CHANGED;
   response.statusCode = status;
   response.end();

@@ -14,16 +14,16 @@ export const PARAMETERS = {
   "GET /topics/{topic}/records": ["partition", "from", "limit", "waitMs", "format"],
   "GET /topics/{topic}/records/{offset}": ["partition", "waitMs", "format"],
   "GET /openapi.json": [],
-} as const satisfies Record<string, readonly (keyof Query)[]>;
+} as const satisfies Record<string, readonly (keyof RestQuery)[]>;
 
-export type Route = keyof typeof PARAMETERS;
+export type RestRoute = keyof typeof PARAMETERS;
 
 /** All routes, by their names in the access table. */
-export const REST_ROUTES = Object.keys(PARAMETERS) as readonly Route[];
+export const REST_ROUTES = Object.keys(PARAMETERS) as readonly RestRoute[];
 
 /** A request without its body. */
 export interface RestRequest {
-  readonly route: Route;
+  readonly route: RestRoute;
   /** Absent on the routes of `default`. */
   readonly topic?: string;
   readonly offset?: string;
@@ -79,7 +79,7 @@ export type Format = (typeof FORMATS)[number];
  */
 export const BATCH_RECORDS_MAX = 10_000;
 
-export interface Query {
+export interface RestQuery {
   readonly partition?: number;
   /** Absent: the first record that was not trimmed. */
   readonly from?: number;
@@ -97,29 +97,30 @@ export interface Query {
 
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 
-const PARSERS: { readonly [Name in keyof Query]-?: (text: string) => Query[Name] | Fault } = {
-  partition: (text) => parseNumber("partition", text),
-  from: (text) => parseNumber("from", text),
-  limit: (text) => parseNumber("limit", text),
-  waitMs: (text) => parseNumber("waitMs", text),
-  format: (text) => parseFormat("format", text),
-  // Refuses an empty key, so that an unset shell variable does not give all records the same one.
-  key: (text) => (text === "" ? malformed("key: it is empty") : Buffer.from(text)),
-  split: (text) => (text === "lines" ? text : malformed("split: expected lines")),
-  keepHeaders: (text) => {
-    const names = text.split(",");
-    return names.every((name) => HEADER_NAME.test(name))
-      ? [...new Set(names)]
-      : malformed("keepHeaders: expected names of HTTP headers, with commas between them");
-  },
-  idempotencyHeader: (text) =>
-    HEADER_NAME.test(text)
-      ? text
-      : malformed("idempotencyHeader: expected the name of an HTTP header"),
-};
+const PARSERS: { readonly [Name in keyof RestQuery]-?: (text: string) => RestQuery[Name] | Fault } =
+  {
+    partition: (text) => parseNumber("partition", text),
+    from: (text) => parseNumber("from", text),
+    limit: (text) => parseNumber("limit", text),
+    waitMs: (text) => parseNumber("waitMs", text),
+    format: (text) => parseFormat("format", text),
+    // Refuses an empty key, so that an unset shell variable does not give all records the same one.
+    key: (text) => (text === "" ? malformed("key: it is empty") : Buffer.from(text)),
+    split: (text) => (text === "lines" ? text : malformed("split: expected lines")),
+    keepHeaders: (text) => {
+      const names = text.split(",");
+      return names.every((name) => HEADER_NAME.test(name))
+        ? [...new Set(names)]
+        : malformed("keepHeaders: expected names of HTTP headers, with commas between them");
+    },
+    idempotencyHeader: (text) =>
+      HEADER_NAME.test(text)
+        ? text
+        : malformed("idempotencyHeader: expected the name of an HTTP header"),
+  };
 
 /** Refuses a parameter that the route does not know, or that is given twice. */
-export function parseQuery({ route, search }: RestRequest): Query | Fault {
+export function parseQuery({ route, search }: RestRequest): RestQuery | Fault {
   const known: readonly string[] = PARAMETERS[route];
   const given: Record<string, unknown> = {};
   for (const [name, text] of new URLSearchParams(search)) {
@@ -130,7 +131,7 @@ export function parseQuery({ route, search }: RestRequest): Query | Fault {
     if (name in given) return malformed(`${name}: given more than once`);
     // The decoder has replaced invalid bytes, which would merge different keys.
     if (text.includes("\ufffd")) return malformed(`${name}: expected UTF-8`);
-    const value = PARSERS[name as keyof Query](text);
+    const value = PARSERS[name as keyof RestQuery](text);
     if (isFault(value)) return value;
     given[name] = value;
   }

@@ -37,8 +37,8 @@ import {
 } from "./rest-answers.ts";
 import { serveAppend } from "./rest-appends.ts";
 import { type BodyLimits, BodyReader } from "./rest-bodies.ts";
-import type { Outcome, RestCall } from "./rest-call.ts";
-import { type Exchange, RestConnections } from "./rest-connections.ts";
+import type { RestCall, RestOutcome } from "./rest-call.ts";
+import { RestConnections, type RestExchange } from "./rest-connections.ts";
 import { parseConsumeBody } from "./rest-json.ts";
 import { serveRecord, serveRecords } from "./rest-reads.ts";
 import { methodsOf, parseNumber, parseQuery, type RestRequest, routeOf } from "./rest-requests.ts";
@@ -295,8 +295,8 @@ export class RestServer {
     caller: Caller,
     parsed: RestRequest,
     request: IncomingMessage,
-    exchange: Exchange,
-  ): Promise<Outcome> {
+    exchange: RestExchange,
+  ): Promise<RestOutcome> {
     const query = parseQuery(parsed);
     if (isFault(query)) return query;
     const [service, { response }] = [this.#service, exchange];
@@ -323,7 +323,7 @@ function isProbe(request: IncomingMessage): boolean {
   return (method === "GET" || method === "HEAD") && /^\/readyz(\?|$)/.test(targetOf(request));
 }
 
-function answerText(response: ServerResponse, text: string | Fault): Outcome {
+function answerText(response: ServerResponse, text: string | Fault): RestOutcome {
   if (typeof text !== "string") return text;
   answerJson(response, text);
   return null;

@@ -8,7 +8,7 @@ import { type Fault, isFault, malformed } from "../../core/base/faults.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import type { RestCall } from "./rest-call.ts";
 
-export interface Place {
+export interface RestPartition {
   readonly startOffset: number;
   readonly target: TopicTarget & { readonly partition: number };
 }
@@ -29,7 +29,7 @@ export async function findPlace({
   caller,
   topic,
   query,
-}: RestCall): Promise<Place | Fault> {
+}: RestCall): Promise<RestPartition | Fault> {
   if (topic === undefined) {
     const startOffset = service.status()?.startOffset ?? 0;
     return { target: { name: DEFAULT_TOPIC, partition: 0 }, startOffset };

@@ -10,7 +10,7 @@ import type { DiskStatus, NodeStatus } from "../../core/ports/client-requests.ts
 import { OverdueRetries } from "./overdue-retries.ts";
 
 /** The state of gossip. */
-export interface GossipStatus {
+export interface GossipMetrics {
   readonly members: readonly { readonly status: string }[];
   readonly healthScore: number;
   readonly rumors: number;
@@ -30,7 +30,7 @@ export interface NodeSources {
     readonly unreadBytes: number;
   };
   /** Null without gossip. */
-  readonly gossip: () => GossipStatus | null;
+  readonly gossip: () => GossipMetrics | null;
   /** When this node's certificates expire, in milliseconds since 1970. `to` is server or peer. */
   readonly certificates: () => readonly { readonly to: string; readonly notAfterMs: number }[];
   /** The place of scheduled backups, and when the newest there began; 0 if none is known. */

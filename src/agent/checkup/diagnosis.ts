@@ -27,7 +27,7 @@ export interface UserSurvey {
   readonly certified: readonly string[];
 }
 
-export interface ClusterView
+export interface DiagnosedCluster
   extends Pick<
     Survey,
     | "unlimitedTopics"
@@ -74,7 +74,7 @@ const BACKUP_SLACK_MS = 600_000;
 
 type Findings = Generator<ClusterFinding>;
 
-export function diagnose(given: ClusterView): ClusterFinding[] {
+export function diagnose(given: DiagnosedCluster): ClusterFinding[] {
   const view = { ...given, setups: given.setups.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
   const { self, isServing, members, setups, diskError } = view;
   // A node that has failed or was removed has no links and an old state, so it speaks only of itself.
@@ -97,14 +97,14 @@ export function diagnose(given: ClusterView): ClusterFinding[] {
   ].flatMap((check) => [...check(view)]);
 }
 
-function* ofMembers({ setups }: ClusterView): Findings {
+function* ofMembers({ setups }: DiagnosedCluster): Findings {
   for (const { name, problems } of setups)
     for (const [code, detail] of Object.entries(problems))
       if (isProblem(code))
         yield findingOf(code, OF_THE_STORES.includes(code) ? [] : [name], detail);
 }
 
-function* ofStrays({ self, strays, outsiders }: ClusterView): Findings {
+function* ofStrays({ self, strays, outsiders }: DiagnosedCluster): Findings {
   const old = strays.flatMap(({ kind, name, address }) =>
     kind === "ancestor" ? `${name} at ${address}` : [],
   );
@@ -121,7 +121,7 @@ function* ofStrays({ self, strays, outsiders }: ClusterView): Findings {
 }
 
 /** A list may lack a member, as after the cluster has grown. */
-function* ofPeers({ members, setups }: ClusterView): Findings {
+function* ofPeers({ members, setups }: DiagnosedCluster): Findings {
   const differences = members.flatMap(({ id }) => {
     const sides = [...grouped(setups.map(({ name, peers }) => [name, peers[id]]))];
     const each = sides.map(([address, names]) => `${id}=${address} on ${names.join(", ")}`);
@@ -154,7 +154,7 @@ function grouped(
 }
 
 /** A difference blames nobody: the one member that differs may have the only right file. */
-function* ofDifferences({ setups }: ClusterView): Findings {
+function* ofDifferences({ setups }: DiagnosedCluster): Findings {
   const codes = new Set(
     setups.flatMap(({ digests, nextDigests }) => Object.keys({ ...digests, ...nextDigests })),
   );
@@ -175,7 +175,7 @@ function* ofDifferences({ setups }: ClusterView): Findings {
   }
 }
 
-function* ofUsers({ users, setups, allows }: ClusterView): Findings {
+function* ofUsers({ users, setups, allows }: DiagnosedCluster): Findings {
   if (users.isSuspended) yield findingOf("access-suspended", []);
   yield* naming("user-doubled", users.doubled, () => allows(LIST_RIGHTS));
   yield* naming("passwords-separate", users.separate, () => allows(LIST_RIGHTS));
@@ -184,7 +184,7 @@ function* ofUsers({ users, setups, allows }: ClusterView): Findings {
   yield* naming("rules-without-user", unknown, () => allows(LIST_RIGHTS));
 }
 
-function* ofVoters({ self, members }: ClusterView): Findings {
+function* ofVoters({ self, members }: DiagnosedCluster): Findings {
   for (const { id, isUp, standing } of members)
     if (!isUp && id !== self && standing !== "none")
       yield findingOf("member-unreachable", [id], `${self} has no link to it`);
@@ -196,7 +196,7 @@ function* ofVoters({ self, members }: ClusterView): Findings {
   if (voters === 2) yield findingOf("two-voters", [], learners);
 }
 
-function* ofAddresses({ members }: ClusterView): Findings {
+function* ofAddresses({ members }: DiagnosedCluster): Findings {
   const advertised = members
     .filter(({ isUp }) => isUp)
     .flatMap((member) =>
@@ -218,7 +218,7 @@ function* ofAddresses({ members }: ClusterView): Findings {
 }
 
 /** A clock is wrong unless it was set, and most of the set clocks agree with it. */
-function* ofClocks({ setups, nowMs, logTimeMs }: ClusterView): Findings {
+function* ofClocks({ setups, nowMs, logTimeMs }: DiagnosedCluster): Findings {
   const clocks: ReportedSetup[] = [];
   // A member that has not examined itself yet reports no clock.
   for (const setup of setups.filter(({ startedMs }) => startedMs > 0)) {
@@ -243,7 +243,7 @@ function* ofClocks({ setups, nowMs, logTimeMs }: ClusterView): Findings {
   }
 }
 
-function* ofBackups({ setups, nowMs }: ClusterView): Findings {
+function* ofBackups({ setups, nowMs }: DiagnosedCluster): Findings {
   const takers = setups.filter(({ backupEveryMs }) => backupEveryMs > 0);
   const newestMs = Math.max(0, ...takers.map(({ backupMs }) => backupMs));
   const isOverdue = takers.some(
@@ -267,7 +267,7 @@ function* ofTopics({
   heldSettings,
   unfinishedTopics,
   allows,
-}: ClusterView): Findings {
+}: DiagnosedCluster): Findings {
   const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
   yield* naming("no-retention", unlimitedTopics, maySee, "", EXAMPLES_MAX);
   const { topics, leftMs } = heldRetention;
@@ -294,7 +294,7 @@ function* ofTopics({
   yield* naming("restore-unfinished", [...restores, ...hidden], (each) => restores.includes(each));
 }
 
-function* ofVersions({ setups, members, featureLevel }: ClusterView): Findings {
+function* ofVersions({ setups, members, featureLevel }: DiagnosedCluster): Findings {
   const versions = [...grouped(setups.map(({ name, version }) => [name, version]))];
   const each = versions.map(([version, names]) => `${version} on ${names.join(", ")}`).join("; ");
   const isFounded = members.some(({ standing }) => standing === "voter");

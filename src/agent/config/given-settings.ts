@@ -10,7 +10,7 @@ import { settingMeantBy } from "../kafka-start/variables.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { identityOfLog } from "./data-dir.ts";
 import { isKubernetesVariable } from "./kubernetes-variables.ts";
-import { DATA_DIR, Refusal } from "./setting-values.ts";
+import { DATA_DIR, ValueRefusal } from "./setting-values.ts";
 import {
   environmentName,
   fieldName,
@@ -86,7 +86,7 @@ export class GivenSettings {
   otherMeaningOf(name: SettingName): unknown {
     const { value, otherwise } = this.#given.get(name) ?? {};
     const meaning = value === otherwise ? null : SETTINGS.get(name)?.parse(otherwise);
-    return meaning instanceof Refusal ? null : (meaning ?? null);
+    return meaning instanceof ValueRefusal ? null : (meaning ?? null);
   }
 
   originOf(name: SettingName): string {
@@ -126,9 +126,9 @@ export class GivenSettings {
     const place = origin === environmentName(name) ? "environment" : "elsewhere";
     const fault = typeof value === "string" ? validateText(value, place) : null;
     const parsed = parse(value);
-    const best = parsed instanceof Refusal ? parse(otherwise) : parsed;
-    if (fault === null && !(best instanceof Refusal)) return best;
-    const what = fault ?? (parsed as Refusal).why;
+    const best = parsed instanceof ValueRefusal ? parse(otherwise) : parsed;
+    if (fault === null && !(best instanceof ValueRefusal)) return best;
+    const what = fault ?? (parsed as ValueRefusal).why;
     this.refuse(name, `${what}, got ${describeValue(otherwise)}`);
     return null;
   }

@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import { formatKafkaAddresses } from "../../core/base/kafka-addresses.ts";
 import type { GivenSettings } from "./given-settings.ts";
 import {
-  type Place,
+  type ListenAddress,
   PROTOCOL_NAMES,
   PROTOCOLS,
   protocolNamed,
@@ -22,7 +22,7 @@ export interface KafkaConfig {
   readonly controllers: readonly string[];
 }
 
-export interface ListenerConfig extends Place, Security {
+export interface ListenerConfig extends ListenAddress, Security {
   /** Empty for the listener of `kafka-addr`. */
   readonly name: string;
   /** host:port. */
@@ -151,7 +151,11 @@ function namedListeners(
 }
 
 /** Refuses the setting `key` if clients cannot use the address. */
-function addressOf({ host, port }: Place, key: SettingName, settings: GivenSettings): string {
+function addressOf(
+  { host, port }: ListenAddress,
+  key: SettingName,
+  settings: GivenSettings,
+): string {
   const address = `${bracketed(host)}:${port}`;
   if (isUnspecified(host) || Buffer.byteLength(address) > ADDRESS_BYTES_MAX)
     settings.refuse(key, `clients cannot connect to ${host}: give an address of this node`);

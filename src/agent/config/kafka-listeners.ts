@@ -1,9 +1,9 @@
 // Lists of Kafka listeners and their protocols, written as in Kafka's own configuration.
 
 import { splitAddress } from "./member-names.ts";
-import { type Parser, Refusal } from "./setting-values.ts";
+import { type Parser, ValueRefusal } from "./setting-values.ts";
 
-export interface Place {
+export interface ListenAddress {
   /** Empty to listen on all addresses, of IPv4 and IPv6. */
   readonly host: string;
   readonly port: number;
@@ -48,19 +48,19 @@ function byName<Value>(
     let items = typeof value === "string" ? value.split(",") : value;
     if (typeof items === "object" && items !== null && !Array.isArray(items))
       items = Object.entries(items).map((pair) => pair.join(separator));
-    if (!Array.isArray(items) || items.length === 0) return new Refusal(rule);
+    if (!Array.isArray(items) || items.length === 0) return new ValueRefusal(rule);
     if (items.length > LISTENERS_MAX)
-      return new Refusal(`expected at most ${LISTENERS_MAX} listeners`);
+      return new ValueRefusal(`expected at most ${LISTENERS_MAX} listeners`);
     const found = new Map<string, Value>();
     for (const item of items) {
       if (/\$[{(\w]/.test(String(item)))
-        return new Refusal(
+        return new ValueRefusal(
           "Cairn does not expand variables: write the host itself, or let the shell expand it in a flag",
         );
       const [, typed = "", text = ""] = pattern.exec(String(item).trim()) ?? [];
       const [name, parsed] = [typed.toUpperCase(), parse(text)];
-      if (parsed === undefined) return new Refusal(rule);
-      if (found.has(name)) return new Refusal(`the listener ${name} is listed twice`);
+      if (parsed === undefined) return new ValueRefusal(rule);
+      if (found.has(name)) return new ValueRefusal(`the listener ${name} is listed twice`);
       found.set(name, parsed);
     }
     return found;
@@ -68,7 +68,7 @@ function byName<Value>(
 }
 
 /** A host may be left out; it is empty then. */
-export const listenerList: Parser<ReadonlyMap<string, Place>> = byName(
+export const listenerList: Parser<ReadonlyMap<string, ListenAddress>> = byName(
   "://",
   "expected NAME://host:port,... with ports from 1 to 65535",
   (text) => {

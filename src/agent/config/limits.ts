@@ -2,7 +2,7 @@
 // in the configuration file. `npm run docs` copies their comments into the reference.
 
 import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
-import { Refusal } from "./setting-values.ts";
+import { ValueRefusal } from "./setting-values.ts";
 
 interface Limit {
   readonly standard: number;
@@ -79,10 +79,10 @@ export const LIMITS = {
   "table-bytes": { standard: 16 * GIB, low: MIB, high: 16 * GIB },
 } as const satisfies Readonly<Record<string, Limit>>;
 
-export type LimitName = keyof typeof LIMITS;
-export type Limits = Readonly<Record<LimitName, number>>;
+export type AgentLimitName = keyof typeof LIMITS;
+export type Limits = Readonly<Record<AgentLimitName, number>>;
 
-const names = Object.keys(LIMITS) as LimitName[];
+const names = Object.keys(LIMITS) as AgentLimitName[];
 
 export const DEFAULT_LIMITS = Object.fromEntries(
   names.map((name) => [name, LIMITS[name].standard]),
@@ -91,28 +91,28 @@ export const DEFAULT_LIMITS = Object.fromEntries(
 const RULE = "expected name=number,name=number,...";
 
 /** Takes the text of a flag or a map from names to numbers. memory-shares.ts adds the others. */
-export function limits(value: unknown): Partial<Limits> | Refusal {
+export function limits(value: unknown): Partial<Limits> | ValueRefusal {
   const pairs = pairsOf(value);
-  if (pairs === null) return new Refusal(RULE);
-  const given: Partial<Record<LimitName, number>> = {};
+  if (pairs === null) return new ValueRefusal(RULE);
+  const given: Partial<Record<AgentLimitName, number>> = {};
   const seen = new Set<string>();
   for (const [name, text] of pairs) {
     const limit = names.find((known) => known === name);
     if (limit === undefined)
-      return new Refusal(`unknown limit ${name}; the limits are ${names.join(", ")}`);
-    if (seen.has(name)) return new Refusal(`${name} is given twice`);
+      return new ValueRefusal(`unknown limit ${name}; the limits are ${names.join(", ")}`);
+    if (seen.has(name)) return new ValueRefusal(`${name} is given twice`);
     seen.add(name);
     const { low, high } = LIMITS[limit];
     const number = parseLimit(limit, text);
     if (Number.isNaN(number) || number < low || number > high) {
-      return new Refusal(`${name}: expected a whole number from ${low} to ${high}`);
+      return new ValueRefusal(`${name}: expected a whole number from ${low} to ${high}`);
     }
     given[limit] = number;
   }
   return given;
 }
 
-function parseLimit(name: LimitName, text: string): number {
+function parseLimit(name: AgentLimitName, text: string): number {
   if (name.endsWith("-ms")) return parseTime(text);
   return name.endsWith("-bytes") ? parseSize(text) : parseCount(text);
 }

@@ -23,7 +23,7 @@ import { clusterIdOf, GOSSIP_PORT, isName, NAME_RULE, splitAddress } from "./mem
 import { fileNamed } from "./typed-text.ts";
 
 /** Why a parser does not accept a value. */
-export class Refusal {
+export class ValueRefusal {
   readonly why: string;
 
   constructor(why: string) {
@@ -31,15 +31,15 @@ export class Refusal {
   }
 }
 
-export type Parser<Value> = (given: unknown) => Value | Refusal;
+export type Parser<Value> = (given: unknown) => Value | ValueRefusal;
 
-export interface Kind<Value = unknown> {
+export interface SettingKind<Value = unknown> {
   /** The argument's name in --help. Empty for a switch. */
   readonly argument: string;
   readonly parse: Parser<Value>;
 }
 
-export function kind<Value>(argument: string, parse: Parser<Value>): Kind<Value> {
+export function kind<Value>(argument: string, parse: Parser<Value>): SettingKind<Value> {
   return { argument, parse };
 }
 
@@ -49,19 +49,21 @@ export interface PeerAddress {
 }
 
 /** Takes a text that is not blank, and passes it on without surrounding spaces. */
-function text<Value>(rule: string, parse: (text: string) => Value | Refusal): Parser<Value> {
+function text<Value>(rule: string, parse: (text: string) => Value | ValueRefusal): Parser<Value> {
   return (given) =>
-    typeof given === "string" && given.trim() !== "" ? parse(given.trim()) : new Refusal(rule);
+    typeof given === "string" && given.trim() !== "" ? parse(given.trim()) : new ValueRefusal(rule);
 }
 
 /** People write these to switch a setting on or off. */
 const NO_PATH = /^(?:null|true|false|on|off|yes|no|none)$/i;
 
-function fileOf(value: string): string | Refusal {
+function fileOf(value: string): string | ValueRefusal {
   if (NO_PATH.test(value))
-    return new Refusal(`expected a path: leave the setting out, or write ./${value} for that name`);
+    return new ValueRefusal(
+      `expected a path: leave the setting out, or write ./${value} for that name`,
+    );
   const found = fileNamed(value);
-  return "file" in found ? found.file : new Refusal(found.fault);
+  return "file" in found ? found.file : new ValueRefusal(found.fault);
 }
 
 const file = text("expected a file name", fileOf);
@@ -69,52 +71,52 @@ const file = text("expected a file name", fileOf);
 const STORE_RULE = "expected s3://bucket/path or a folder";
 
 /** A folder becomes an absolute path, because backups name it. */
-const store = text(STORE_RULE, (value): string | Refusal => {
+const store = text(STORE_RULE, (value): string | ValueRefusal => {
   if (isBucketAddress(value))
-    return /^s3:\/\/[^/]/.test(value) ? value.replace(/\/+$/, "") : new Refusal(STORE_RULE);
+    return /^s3:\/\/[^/]/.test(value) ? value.replace(/\/+$/, "") : new ValueRefusal(STORE_RULE);
   const folder = fileOf(value);
-  return folder instanceof Refusal ? folder : path.resolve(folder);
+  return folder instanceof ValueRefusal ? folder : path.resolve(folder);
 });
 
-function onOff(value: unknown): boolean | Refusal {
+function onOff(value: unknown): boolean | ValueRefusal {
   if (typeof value === "boolean") return value;
   if (typeof value === "string" && /^(?:true|1|yes|on)$/i.test(value)) return true;
   if (typeof value === "string" && /^(?:false|0|no|off)$/i.test(value)) return false;
-  return new Refusal("expected true or false");
+  return new ValueRefusal("expected true or false");
 }
 
 const DURATION_RULE = "expected a number with s, m, h, d or w, such as 15m";
 
 /** 10 seconds to 10 years, in ms. */
-const duration = text(DURATION_RULE, (value): number | Refusal => {
+const duration = text(DURATION_RULE, (value): number | ValueRefusal => {
   const ms = parseTime(value, Number.NaN);
   if (ms >= 10_000 && ms <= 3650 * 86_400_000) return ms;
-  return new Refusal(Number.isNaN(ms) ? DURATION_RULE : "expected 10s to 3650d");
+  return new ValueRefusal(Number.isNaN(ms) ? DURATION_RULE : "expected 10s to 3650d");
 });
 
-function memberName(value: unknown): string | Refusal {
+function memberName(value: unknown): string | ValueRefusal {
   if (typeof value === "string" && isName(value)) return value;
-  return new Refusal(`expected a name: ${NAME_RULE}`);
+  return new ValueRefusal(`expected a name: ${NAME_RULE}`);
 }
 
 const PEERS_RULE = "expected id=host:port,id=host:port,...";
 
 /** Takes the text of a flag, a list of such texts, or a map from id to host:port. */
-function peers(value: unknown): PeerAddress[] | Refusal {
+function peers(value: unknown): PeerAddress[] | ValueRefusal {
   const pairs = pairsOf(value);
-  if (pairs === null || pairs.length === 0) return new Refusal(PEERS_RULE);
+  if (pairs === null || pairs.length === 0) return new ValueRefusal(PEERS_RULE);
   const seen = new Map<string, string>();
   for (const [id, address] of pairs) {
-    if (!isName(id)) return new Refusal(`${PEERS_RULE}; "${id}" is not a name: ${NAME_RULE}`);
+    if (!isName(id)) return new ValueRefusal(`${PEERS_RULE}; "${id}" is not a name: ${NAME_RULE}`);
     if (splitAddress(address) === null) {
-      return new Refusal(
+      return new ValueRefusal(
         `${PEERS_RULE}; "${address}" of ${id} is not host:port with a port from 1 to 65535`,
       );
     }
-    if (seen.has(id)) return new Refusal(`the member ${id} is listed twice`);
+    if (seen.has(id)) return new ValueRefusal(`the member ${id} is listed twice`);
     for (const [other, taken] of seen) {
       if (taken === address)
-        return new Refusal(`${other} and ${id} have the same address ${address}`);
+        return new ValueRefusal(`${other} and ${id} have the same address ${address}`);
     }
     seen.set(id, address);
   }
@@ -148,20 +150,20 @@ export interface BindAddress {
 
 const BIND_RULE = "expected a host name or an IP address, or host:port for gossip";
 
-const bindAddress = text(BIND_RULE, (value): BindAddress | Refusal => {
+const bindAddress = text(BIND_RULE, (value): BindAddress | ValueRefusal => {
   const isBareV6 = /^[0-9A-Fa-f]*:[0-9A-Fa-f:.]*:[0-9A-Fa-f.]*$/.test(value);
   const parts = splitHostPort(isBareV6 ? `[${value}]` : value, 0);
   const hasPort = !isBareV6 && /:\d+$/.test(value);
   if (parts !== null && (!hasPort || parts.port > 0)) {
     return { host: parts.host, gossipPort: hasPort ? parts.port : null };
   }
-  return new Refusal(BIND_RULE);
+  return new ValueRefusal(BIND_RULE);
 });
 
-function plainAddress(value: unknown): { host: string; port: number } | Refusal {
+function plainAddress(value: unknown): { host: string; port: number } | ValueRefusal {
   const address = typeof value === "string" ? splitAddress(value) : null;
   if (address !== null) return address;
-  return new Refusal("expected host:port with a port from 1 to 65535");
+  return new ValueRefusal("expected host:port with a port from 1 to 65535");
 }
 
 /** Leaves room for the node's own tags in META_BYTES_MAX. */
@@ -170,7 +172,7 @@ const CHOSEN_TAGS_BYTES_MAX = 200;
 const JOIN_RULE = "expected host:port,host:port,... of members' gossip";
 
 /** Takes the text of a flag or a list of such texts. */
-function startJoinAddrs(value: unknown): string[] | Refusal {
+function startJoinAddrs(value: unknown): string[] | ValueRefusal {
   const items = typeof value === "string" ? value.split(",") : value;
   const addresses = Array.isArray(items) ? items.map((item) => String(item).trim()) : [];
   if (
@@ -179,32 +181,32 @@ function startJoinAddrs(value: unknown): string[] | Refusal {
   ) {
     return addresses;
   }
-  return new Refusal(JOIN_RULE);
+  return new ValueRefusal(JOIN_RULE);
 }
 
 const TAGS_RULE = "expected name=value,name=value,...";
 
 /** Takes the text of a flag, a list of such texts, or a map. */
-function tags(value: unknown): Record<string, string> | Refusal {
+function tags(value: unknown): Record<string, string> | ValueRefusal {
   const pairs = pairsOf(value);
-  if (pairs === null || pairs.some(([name]) => name === "")) return new Refusal(TAGS_RULE);
+  if (pairs === null || pairs.some(([name]) => name === "")) return new ValueRefusal(TAGS_RULE);
   const taken = pairs.find(([name]) => OWN_TAGS.includes(name));
   if (taken !== undefined)
-    return new Refusal(`the tag ${taken[0]} is set by the node itself: choose another name`);
+    return new ValueRefusal(`the tag ${taken[0]} is set by the node itself: choose another name`);
   const chosen = Object.fromEntries(pairs);
   const length = encodeTags(new Map(pairs)).length;
   if (length > CHOSEN_TAGS_BYTES_MAX) {
-    return new Refusal(`the tags take ${length} bytes; the limit is ${CHOSEN_TAGS_BYTES_MAX}`);
+    return new ValueRefusal(`the tags take ${length} bytes; the limit is ${CHOSEN_TAGS_BYTES_MAX}`);
   }
   return chosen;
 }
 
 /** 32 hex digits are used as they are, any other name by its hash. */
-function clusterId(given: unknown): string | Refusal {
+function clusterId(given: unknown): string | ValueRefusal {
   const value = Number.isFinite(given) ? String(given) : given;
-  if (typeof value !== "string") return new Refusal("expected a name or 32 hex digits");
+  if (typeof value !== "string") return new ValueRefusal("expected a name or 32 hex digits");
   if (value.trim() === "" || value.length > 200)
-    return new Refusal("expected a name of 1 to 200 characters, or 32 hex digits");
+    return new ValueRefusal("expected a name of 1 to 200 characters, or 32 hex digits");
   if (/^[0-9a-fA-F]{32}$/.test(value)) return value.toLowerCase();
   // Macs write é as two characters, and others as one.
   return clusterIdOf(`name ${value.normalize()}`);
@@ -212,10 +214,12 @@ function clusterId(given: unknown): string | Refusal {
 
 const RACK_RULE = "expected a name of 1 to 255 bytes, such as eu-west-1a";
 
-const rack = text(RACK_RULE, (value): string | Refusal => {
-  if (Buffer.byteLength(value) > 255) return new Refusal(RACK_RULE);
+const rack = text(RACK_RULE, (value): string | ValueRefusal => {
+  if (Buffer.byteLength(value) > 255) return new ValueRefusal(RACK_RULE);
   if (value !== ANY_RACK) return value;
-  return new Refusal(`consumers use "${ANY_RACK}" to read from any follower: choose another name`);
+  return new ValueRefusal(
+    `consumers use "${ANY_RACK}" to read from any follower: choose another name`,
+  );
 });
 
 /** The unit of a number with this argument, for errors. */
@@ -240,33 +244,33 @@ export function amount(
   argument: keyof typeof UNITS,
   low: number,
   high: number = Number.MAX_SAFE_INTEGER,
-): Kind<number> {
+): SettingKind<number> {
   return kind(argument, (given) => {
     const value = typeof given === "string" ? PARSERS[argument](given) : given;
     if (typeof value === "number" && Number.isSafeInteger(value) && value >= low && value <= high)
       return value;
-    return new Refusal(`expected ${UNITS[argument]} from ${low} to ${high}`);
+    return new ValueRefusal(`expected ${UNITS[argument]} from ${low} to ${high}`);
   });
 }
 
-export const FEATURE_LEVEL: Kind<number> = kind("N", (given) => {
+export const FEATURE_LEVEL: SettingKind<number> = kind("N", (given) => {
   const level = amount("N", 0, FEATURE_LEVEL_MAX).parse(given);
   if (typeof level !== "number" || level >= BASE_LEVEL) return level;
-  return new Refusal(
+  return new ValueRefusal(
     `this version runs at no level below ${BASE_LEVEL}: remove the setting from every member`,
   );
 });
 
 /** Refuses a time that may be meant as months. */
-export function asRetention({ argument, parse }: Kind<number>): Kind<number> {
+export function asRetention({ argument, parse }: SettingKind<number>): SettingKind<number> {
   return kind(argument, (value) => {
     const ambiguity = validateRetention(String(value));
-    return ambiguity === null ? parse(value) : new Refusal(ambiguity);
+    return ambiguity === null ? parse(value) : new ValueRefusal(ambiguity);
   });
 }
 
 /** Also takes -1, "unlimited" or a huge number, which leave the setting unset. */
-export function orUnlimited({ argument, parse }: Kind<number>): Kind<number | null> {
+export function orUnlimited({ argument, parse }: SettingKind<number>): SettingKind<number | null> {
   return kind(argument, (value) => {
     const isUnlimited = value === "unlimited" || Number(value) === -1 || Number(value) >= 1e15;
     return isUnlimited || value === undefined ? null : parse(value);
@@ -274,10 +278,10 @@ export function orUnlimited({ argument, parse }: Kind<number>): Kind<number | nu
 }
 
 /** The value of a setting of the cluster. */
-export function clusterValue(name: ClusterSettingName): Kind<number> {
+export function clusterValue(name: ClusterSettingName): SettingKind<number> {
   const parse: Parser<number> = (given) => {
     const value = parseSetting(name, given);
-    return typeof value === "number" ? value : new Refusal(value);
+    return typeof value === "number" ? value : new ValueRefusal(value);
   };
   const { unit, words = [] } = CLUSTER_SETTINGS[name];
   const word = words.join("|");
@@ -285,9 +289,9 @@ export function clusterValue(name: ClusterSettingName): Kind<number> {
 }
 
 /** A text that matches `pattern`. */
-export function matching(argument: string, pattern: RegExp, rule: string): Kind<string> {
+export function matching(argument: string, pattern: RegExp, rule: string): SettingKind<string> {
   return kind(argument, (value) =>
-    typeof value === "string" && pattern.test(value) ? value : new Refusal(rule),
+    typeof value === "string" && pattern.test(value) ? value : new ValueRefusal(rule),
   );
 }
 
@@ -296,8 +300,8 @@ export function oneOf<Word extends string>(
   argument: string,
   words: readonly Word[],
   rule: string,
-): Kind<Word> {
-  return kind(argument, (value) => words.find((word) => word === value) ?? new Refusal(rule));
+): SettingKind<Word> {
+  return kind(argument, (value) => words.find((word) => word === value) ?? new ValueRefusal(rule));
 }
 
 export const FILE = kind("FILE", file);

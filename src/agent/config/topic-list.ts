@@ -11,7 +11,7 @@ import {
 } from "../../core/entries/topics.ts";
 import type { DeclaredTopic } from "../../core/node/protocol.ts";
 import { type SettingFlags, settingsOf } from "../../terminal/notation/topic-settings.ts";
-import { Refusal } from "./setting-values.ts";
+import { ValueRefusal } from "./setting-values.ts";
 
 const RULE = "expected NAME[:PARTITIONS][:SETTING=VALUE],... such as orders:3:retention=7d,audit";
 const SPLIT_POLICY = /cleanup=(?:compact,delete|delete,compact)(?::[^,]*)?$/;
@@ -31,26 +31,27 @@ const FLAGS = new Map<string, keyof SettingFlags>([
 ]);
 
 /** Takes a text with commas, or a list of texts. */
-export function topicList(value: unknown): readonly DeclaredTopic[] | Refusal {
+export function topicList(value: unknown): readonly DeclaredTopic[] | ValueRefusal {
   // The comma of `cleanup=compact,delete` does not begin another topic.
   const separator = /(?<!=compact|=delete),|,(?!\s*(?:compact|delete)\s*(?:[:,]|$))/;
   const items = typeof value === "string" ? value.split(separator) : value;
   if (!Array.isArray(items) || items.some((item) => typeof item !== "string"))
-    return new Refusal(RULE);
-  if (items.length > TOPICS_MAX) return new Refusal(`expected at most ${TOPICS_MAX} topics`);
+    return new ValueRefusal(RULE);
+  if (items.length > TOPICS_MAX) return new ValueRefusal(`expected at most ${TOPICS_MAX} topics`);
   // YAML splits `[prices:cleanup=compact,delete]` at the comma.
   const split = items.findIndex((item, at) => SPLIT_POLICY.test(`${items[at - 1]},${item}`));
   if (split > 0)
-    return new Refusal(
+    return new ValueRefusal(
       `the comma begins another topic: write "${items[split - 1]},${items[split]}" in quotes, or change the order of the topics`,
     );
   try {
     const topics = items.map(parseTopic);
     const names = topics.map(({ name }) => name.toLowerCase());
     const twice = names.find((name, at) => names.indexOf(name) < at);
-    return twice === undefined ? topics : new Refusal(`the topic ${twice} is listed twice`);
+    return twice === undefined ? topics : new ValueRefusal(`the topic ${twice} is listed twice`);
   } catch (error) {
-    if (error instanceof Failure) return new Refusal(error.message.replace(/^--|, got .*/g, ""));
+    if (error instanceof Failure)
+      return new ValueRefusal(error.message.replace(/^--|, got .*/g, ""));
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import { formatSetting, type SettingChanges } from "../../core/entries/cluster-s
 import { DEFAULT_TOPIC, type TopicInfo } from "../../core/entries/topics.ts";
 import type { AgentConfig } from "../config/config.ts";
 
-export interface Difference {
+export interface TopicDifference {
   readonly topics: readonly string[];
   /** Says what follows, and which command changes it. */
   readonly why: string;
@@ -24,7 +24,7 @@ export function differencesOf(
   topics: readonly TopicInfo[],
   config: Pick<AgentConfig, "topics" | "topicCleanup">,
   settings: SettingChanges,
-): Difference[] {
+): TopicDifference[] {
   const hasPolicy = config.topicCleanup !== null || Object.hasOwn(settings, "topic-cleanup");
   if (!hasPolicy) return [];
   const wanted = formatSetting("topic-cleanup", config.topicCleanup ?? 0);

@@ -18,7 +18,7 @@ const COMPATIBLE: ReadonlySet<SettingName> = new Set([
   ...(["topics", "kafka-auto-create-topics", "index", "direct-writes"] as const),
 ]);
 
-export interface Start {
+export interface StartContext {
   readonly environment: NodeJS.ProcessEnv;
   /** Null outside the image, where the machine's mounts say nothing about this program. */
   readonly container: Container | null;
@@ -28,12 +28,17 @@ export interface Start {
   readonly mayBeAgent: boolean;
 }
 
-export type Plan =
+export type StartPlan =
   | { readonly kind: "agent" }
   | { readonly kind: "stop"; readonly stops: readonly string[] }
   | ({ readonly kind: "kafka" } & Pick<KafkaSetup, "settings" | "notes">);
 
-export function planStart({ environment, container, command, mayBeAgent }: Start): Plan {
+export function planStart({
+  environment,
+  container,
+  command,
+  mayBeAgent,
+}: StartContext): StartPlan {
   const volumes = container && new Volumes(container);
   const given = environment["CAIRN_DATA_DIR"] || defaultDataDir();
   const own = [...SETTINGS.keys()]

@@ -10,7 +10,7 @@ import { RENEW_NODE } from "../../core/base/problems.ts";
 const SOON_DAYS = 30;
 export const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 
-export interface Expiry {
+export interface CertificateExpiry {
   /** The common name, or the whole subject if there is none. */
   readonly name: string;
   readonly notAfter: string;
@@ -24,7 +24,7 @@ export function expiryOf(
   certificate: X509Certificate,
   now: number,
   soonDays: number | null = null,
-): Expiry {
+): CertificateExpiry {
   const begins = Date.parse(certificate.validFrom);
   const ends = Date.parse(certificate.validTo);
   const third = (ends - begins) / 3;

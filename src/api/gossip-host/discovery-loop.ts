@@ -8,11 +8,11 @@ import type { NodeHost } from "../../core/node/ports.ts";
 import type { MembershipChange } from "../../core/ports/client-requests.ts";
 import type { Clock } from "../../core/ports/clock.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
-import type { Member, Membership } from "./membership-api.ts";
+import type { GossipMembership, SerfMember } from "./membership-api.ts";
 
 export interface DiscoveryPorts {
   readonly host: Pick<NodeHost, "status" | "raft" | "discovered">;
-  readonly membership: Pick<Membership, "members" | "setTags">;
+  readonly membership: Pick<GossipMembership, "members" | "setTags">;
   readonly clock: Pick<Clock, "now">;
   readonly telemetry: Telemetry;
   /** Joins the contacts once more. */
@@ -45,7 +45,7 @@ export class DiscoveryLoop {
   }
 
   /** Gossip reports that a member has failed. */
-  failed({ name }: Member): void {
+  failed({ name }: SerfMember): void {
     this.memberChanged();
     this.#ports.host.discovered({ kind: "peer-failed", name: name as NodeId });
   }

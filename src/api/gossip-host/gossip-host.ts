@@ -18,10 +18,10 @@ import { DropLog } from "../../core/gossip/drops.ts";
 import { Gossip } from "../../core/gossip/gossip.ts";
 import type { Incarnation } from "../../core/gossip/messages.ts";
 import type {
-  Delivery,
   DropReason,
   GossipAnswer,
-  GossipEvent,
+  GossipDelivery,
+  GossipInput,
   GossipOptions,
   GossipOutput,
   GossipStatus,
@@ -46,12 +46,12 @@ export interface GossipListener {
   memberChanged(event: MemberEvent): void;
   answered(answer: GossipAnswer): void;
   /** User events and queries, after the answer to the request that they belong to. */
-  delivered?(delivery: Delivery): void;
+  delivered?(delivery: GossipDelivery): void;
   /** A member has changed, or this member raised its incarnation or left. */
   changed?(): void;
 }
 
-export type GossipRequest = Extract<GossipEvent, { requestId: unknown }>;
+export type GossipRequest = Extract<GossipInput, { requestId: unknown }>;
 
 /** Events handled in one turn, before the machine's deadline is checked. */
 const TURN_EVENTS_MAX = 256;
@@ -75,7 +75,7 @@ export class GossipHost implements ClockInbox, GossipInbox {
   readonly #drops = new DropLog();
   /** The peers of the open streams. */
   readonly #peers = new Map<StreamId, Address>();
-  #mailbox: GossipEvent[] = [];
+  #mailbox: GossipInput[] = [];
   #packetsWaiting = 0;
   #streamBytesWaiting = 0;
   #requestsWaiting = 0;
@@ -218,13 +218,13 @@ export class GossipHost implements ClockInbox, GossipInbox {
     this.#encryptor.forget(streamId);
   }
 
-  #receive(event: GossipEvent): void {
+  #receive(event: GossipInput): void {
     if (this.#isHalted) return;
     this.#mailbox.push(event);
     this.#ports.clock.wakeSoon();
   }
 
-  #takeBatch(): readonly GossipEvent[] {
+  #takeBatch(): readonly GossipInput[] {
     const batch = this.#mailbox.splice(0, TURN_EVENTS_MAX);
     for (const event of batch) {
       if (event.kind === "packet") this.#packetsWaiting--;

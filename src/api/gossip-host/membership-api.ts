@@ -12,8 +12,8 @@ import { detectionTimeMax } from "../../core/gossip/formulas.ts";
 import { type Incarnation, META_BYTES_MAX } from "../../core/gossip/messages.ts";
 import { PROFILES, type ProfileName } from "../../core/gossip/profiles.ts";
 import type {
-  Delivery,
   GossipAnswer,
+  GossipDelivery,
   GossipMember,
   GossipProfile,
   GossipRequestId,
@@ -37,7 +37,7 @@ import {
 } from "./membership-messages.ts";
 
 /** One member of the cluster. */
-export interface Member {
+export interface SerfMember {
   readonly name: string;
   /** `host:port`. */
   readonly addr: string;
@@ -51,15 +51,15 @@ export interface Member {
  */
 export interface MembershipHandler {
   /** A member joined or came back. */
-  join?(member: Member): void;
+  join?(member: SerfMember): void;
   /** A member left, or was declared gone. */
-  leave?(member: Member): void;
+  leave?(member: SerfMember): void;
   /** A member failed. */
-  fail?(member: Member): void;
+  fail?(member: SerfMember): void;
   /** A member's tags or address changed. */
-  update?(member: Member): void;
+  update?(member: SerfMember): void;
   /** A member was forgotten: it left or failed a day ago, or was pruned. */
-  reap?(member: Member): void;
+  reap?(member: SerfMember): void;
   /** A user event arrived; also for this member's own. */
   event?(event: UserEvent): void;
   /** A query arrived; answer it with its `respond`. Also for this member's own. */
@@ -134,8 +134,8 @@ const JOIN_FAILURES_PER_NOTICE = 60;
 export async function openMembership(
   options: MembershipOptions,
   ports: MembershipPorts,
-): Promise<Membership> {
-  const membership = new Membership(options, ports);
+): Promise<GossipMembership> {
+  const membership = new GossipMembership(options, ports);
   const { startJoinAddrs = [], retryJoinMs } = options;
   const remembered = ports.memory?.remembered?.members.map(({ addr }) => addr) ?? [];
   const contacts = [...startJoinAddrs, ...remembered];
@@ -161,7 +161,7 @@ export async function openMembership(
 /** Matches errors of a join in which the other member answered, but then closed the connection. */
 const HUNG_UP = /(closed the stream|ECONNRESET|reset|encrypted|plaintext|undecryptable)$/;
 
-export class Membership {
+export class GossipMembership {
   /** The `host:port` at which other members reach this one. */
   readonly localAddr: string;
   readonly #name: string;
@@ -209,7 +209,7 @@ export class Membership {
   }
 
   /** All known members in any state, this one included, sorted by name. */
-  members(): readonly Member[] {
+  members(): readonly SerfMember[] {
     return this.#host.status().members.map(toMember);
   }
 
@@ -394,7 +394,7 @@ export class Membership {
     this.#call(() => this.#handler[kind]?.(toMember(member)));
   }
 
-  #deliver(delivery: Delivery): void {
+  #deliver(delivery: GossipDelivery): void {
     if (delivery.kind === "user-event") {
       const { name, payload, coalesce: coalesced, time } = delivery;
       this.#call(() => this.#handler.event?.({ name, payload, coalesced, time }));
@@ -427,7 +427,7 @@ const NOTHING_CAME: QueryTally = { acks: 0, answers: 0, duplicates: 0 };
 
 type Unnumbered<Request> = Request extends unknown ? Omit<Request, "requestId"> : never;
 
-function toMember({ node, address, tags, status }: GossipMember): Member {
+function toMember({ node, address, tags, status }: GossipMember): SerfMember {
   return {
     name: node,
     addr: describeAddress(address),

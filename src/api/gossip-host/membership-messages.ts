@@ -8,7 +8,7 @@ import { asName } from "../../core/gossip/codec/fields.ts";
 import type { QueryFilter } from "../../core/gossip/messages.ts";
 import { INTERNAL_PREFIX } from "../../core/gossip/messaging/queries.ts";
 import { parseExpression } from "../../core/gossip/messaging/query-filters.ts";
-import type { Delivery, QueryTally, Question } from "../../core/gossip/protocol.ts";
+import type { GossipDelivery, QueryTally, Question } from "../../core/gossip/protocol.ts";
 import { MembershipError } from "./membership-error.ts";
 
 /** A user event that this member received. */
@@ -113,7 +113,7 @@ export class RunningQuery implements AsyncIterable<QueryReply> {
   }
 
   /** Internal: a reply arrived, or the query ended. */
-  receive(delivery: Extract<Delivery, { requestId: unknown }>): void {
+  receive(delivery: Extract<GossipDelivery, { requestId: unknown }>): void {
     if (delivery.kind === "query-ended") this.close(delivery.tally);
     else if (delivery.kind === "query-ack") this.#push({ kind: "ack", from: delivery.from }, 0);
     else {

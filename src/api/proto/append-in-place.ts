@@ -1,4 +1,4 @@
-// Turns the records of an AppendRequest into the body of an entry, in the memory of the request and
+// Turns the records of an AppendRpcRequest into the body of an entry, in the memory of the request and
 // without an object for each record.
 //
 //   request    | room | tag value | tag value | tag value | other fields |
@@ -16,7 +16,7 @@ import { BATCH_TAGS, type EncodedBatch } from "../../core/entries/record-batch.t
 import { APPEND_RECORDS_MAX, decodeAppendRequest, RECORD_TAGS } from "./cairn-append.ts";
 import { putLength, putUint, uintLength } from "./fields.ts";
 import { HEADER_NAME, HEADER_VALUE } from "./record-headers.ts";
-import type { AppendRequest } from "./rpc-messages.ts";
+import type { AppendRpcRequest } from "./rpc-messages.ts";
 
 /**
  * The room that a request should have before it. A row of the table is up to four bytes longer than
@@ -30,7 +30,7 @@ export function roomFor(requestBytes: number): number {
  * With `room`, the request and so many bytes before it are overwritten, and the batch is a view of
  * them. Without, the request stays as it is.
  */
-export function decodeAppendInPlace(bytes: Uint8Array, room = 0): AppendRequest | Malformed {
+export function decodeAppendInPlace(bytes: Uint8Array, room = 0): AppendRpcRequest | Malformed {
   if (!scan.readRecords(bytes)) return decodeAppendRequest(bytes);
   const rest = decodeAppendRequest(bytes.subarray(scan.at));
   if (isFault(rest) || rest.records.length > 0 || rest.gzip !== null) {

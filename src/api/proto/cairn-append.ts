@@ -13,9 +13,9 @@ import {
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { bytesLength, MessageReader, putBytes, putLength, putUint, uintLength } from "./fields.ts";
 import { Failure } from "./generated/messages.ts";
-import { bytes as bytesField, type Codec, message, repeated, text } from "./message.ts";
+import { bytes as bytesField, message, type ProtoCodec, repeated, text } from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
-import type { AppendOnceRequest, AppendRequest, TopicTarget } from "./rpc-messages.ts";
+import type { AppendOnceRequest, AppendRpcRequest, TopicTarget } from "./rpc-messages.ts";
 
 export interface AppendResponse {
   readonly offset: number;
@@ -75,7 +75,7 @@ export const APPEND_RECORDS_MAX = 65_536;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
-export function encodeAppendRequest(request: AppendRequest): Buffer {
+export function encodeAppendRequest(request: AppendRpcRequest): Buffer {
   const { expectedEndOffset: expected, gzip } = request;
   let total = uintLength(request.producerId) + uintLength(request.epoch);
   total += uintLength(request.sequence) + (expected === null ? 0 : 1 + varintLength(expected));
@@ -157,7 +157,7 @@ function putRecord(bytes: Uint8Array, from: number, record: NewRecord): number {
 }
 
 /** The records are views of `bytes`. The service refuses a request without records. */
-export function decodeAppendRequest(bytes: Uint8Array): AppendRequest | Malformed {
+export function decodeAppendRequest(bytes: Uint8Array): AppendRpcRequest | Malformed {
   const reader = MessageReader.over("AppendRequest", bytes, APPEND_FIELDS);
   const records: NewRecord[] = [];
   let headers = 0;
@@ -266,10 +266,10 @@ export function decodeAppendResponse(bytes: Uint8Array): AppendResponse | Malfor
 
 const MESSAGE_PIECES_MAX = 1024;
 
-/** `append` is an encoded AppendRequest. */
-export const appendOnceRequest: Codec<{
+/** `append` is an encoded AppendRpcRequest. */
+export const appendOnceRequest: ProtoCodec<{
   readonly idempotencyKey: string;
-  /** The encoded AppendRequest. It is a list because protobuf merges repeated occurrences of a message field. */
+  /** The encoded AppendRpcRequest. It is a list because protobuf merges repeated occurrences of a message field. */
   readonly append: readonly Uint8Array[];
 }> = message("AppendOnceRequest", {
   idempotencyKey: text(1),
@@ -288,11 +288,9 @@ export function decodeAppendOnceRequest(bytes: Uint8Array): AppendOnceRequest | 
 
 export const APPEND_BATCHES_MAX = 1024;
 
-/** Each of `appends` is an encoded AppendRequest. */
-export const appendBatchesRequest: Codec<{ readonly appends: readonly Uint8Array[] }> = message(
-  "AppendBatchesRequest",
-  { appends: repeated(bytesField(1), APPEND_BATCHES_MAX) },
-);
+/** Each of `appends` is an encoded AppendRpcRequest. */
+export const appendBatchesRequest: ProtoCodec<{ readonly appends: readonly Uint8Array[] }> =
+  message("AppendBatchesRequest", { appends: repeated(bytesField(1), APPEND_BATCHES_MAX) });
 
 type AppendResult = AppendResponse | Failure;
 

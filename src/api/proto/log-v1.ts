@@ -8,7 +8,7 @@ import { bytes as bytesField, message, nested } from "./message.ts";
 import { headersLength, putHeaders } from "./record-headers.ts";
 
 /** A record as log.v1 has it. The fields `term` and `type` of log.proto are not used. */
-export interface LogRecord {
+export interface LogV1Record {
   readonly offset: number;
   readonly value: Uint8Array;
   readonly key?: Uint8Array;
@@ -80,13 +80,13 @@ export function decodeConsumeRequest(bytes: Uint8Array): number | Malformed {
 }
 
 /** `forLoghouse`: also in field 1, where clients of Loghouse expect the record. */
-export function encodeConsumeResponse(record: LogRecord, forLoghouse = false): Buffer {
+export function encodeConsumeResponse(record: LogV1Record, forLoghouse = false): Buffer {
   const bytes = Buffer.allocUnsafe(consumeResponseLength(record, forLoghouse));
   putConsumeResponse(bytes, 0, record, forLoghouse);
   return bytes;
 }
 
-export function consumeResponseLength(record: LogRecord, forLoghouse: boolean): number {
+export function consumeResponseLength(record: LogV1Record, forLoghouse: boolean): number {
   const once = bytesLength(recordLength(record));
   return forLoghouse ? 2 * once : once;
 }
@@ -95,7 +95,7 @@ export function consumeResponseLength(record: LogRecord, forLoghouse: boolean): 
 export function putConsumeResponse(
   bytes: Buffer,
   begin: number,
-  record: LogRecord,
+  record: LogV1Record,
   forLoghouse: boolean,
 ): number {
   const length = recordLength(record);
@@ -104,12 +104,12 @@ export function putConsumeResponse(
   return putRecord(bytes, putLength(bytes, at, CONSUMED_RECORD, length), record);
 }
 
-function recordLength({ value, offset, key, headers = [] }: LogRecord): number {
+function recordLength({ value, offset, key, headers = [] }: LogV1Record): number {
   const length = (value.length === 0 ? 0 : bytesLength(value.length)) + uintLength(offset);
   return length + (key === undefined ? 0 : bytesLength(key.length)) + headersLength(headers);
 }
 
-function putRecord(bytes: Buffer, begin: number, record: LogRecord): number {
+function putRecord(bytes: Buffer, begin: number, record: LogV1Record): number {
   const { value, offset, key, headers = [] } = record;
   let at = begin;
   if (value.length > 0) at = putBytes(bytes, at, RECORD_VALUE, value);

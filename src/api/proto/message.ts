@@ -9,7 +9,7 @@ import { isFault, type Malformed } from "../../core/base/faults.ts";
 import { type Steps, withoutPauses } from "../../core/base/steps.ts";
 import { MessageReader } from "./fields.ts";
 
-export interface Codec<Message> {
+export interface ProtoCodec<Message> {
   encode(message: Message): Buffer;
   /** Byte fields are views of `bytes`. */
   decode(bytes: Uint8Array): Message | Malformed;
@@ -19,7 +19,7 @@ export interface Codec<Message> {
 }
 
 /** A message that can also be a field of another one. */
-export interface MessageCodec<Message> extends Codec<Message> {
+export interface MessageCodec<Message> extends ProtoCodec<Message> {
   readonly name: string;
   readonly tags: readonly number[];
   /** The message without any field. */
@@ -34,7 +34,7 @@ type Wire = number | Uint8Array;
 type Part = readonly [tag: number, value: Wire];
 
 /** How a property of a message is encoded. `tag` is the field's number * 8 + wire type. */
-export interface Field<Value> {
+export interface MessageField<Value> {
   readonly tag: number;
   /** The value when the field is absent. */
   readonly absent: Value;
@@ -45,7 +45,7 @@ export interface Field<Value> {
 }
 
 /** A field with one value, which is left out when it is proto3's default. */
-export interface Single<Value> extends Field<Value> {
+export interface Single<Value> extends MessageField<Value> {
   toWire(value: Value): Wire;
   /** The pausable way to encode a nested message. */
   toWireInSteps?(value: Value): Steps<Wire>;
@@ -139,7 +139,7 @@ export function nested<Message>(number: number, type: MessageCodec<Message>): Si
 }
 
 /** Null when absent; a default is sent and read as a value. */
-export function optional<Value>(field: Single<Value>): Field<Value | null> {
+export function optional<Value>(field: Single<Value>): MessageField<Value | null> {
   return {
     tag: field.tag,
     absent: null,
@@ -149,7 +149,7 @@ export function optional<Value>(field: Single<Value>): Field<Value | null> {
 }
 
 /** Like `optional`, but a message without the field lacks the property. */
-export function omissible<Value>(field: Single<Value>): Field<Value | undefined> {
+export function omissible<Value>(field: Single<Value>): MessageField<Value | undefined> {
   return {
     tag: field.tag,
     absent: undefined,
@@ -162,7 +162,7 @@ export function omissible<Value>(field: Single<Value>): Field<Value | undefined>
 export function repeated<Value>(
   field: Single<Value>,
   countMax: number = Number.POSITIVE_INFINITY,
-): Field<readonly Value[]> {
+): MessageField<readonly Value[]> {
   const absent: readonly Value[] = Object.freeze([]);
   return {
     tag: field.tag,
@@ -192,7 +192,7 @@ export function repeated<Value>(
 export function textMap(
   number: number,
   countMax: number = Number.POSITIVE_INFINITY,
-): Field<Readonly<Record<string, string>>> {
+): MessageField<Readonly<Record<string, string>>> {
   const entry = nested(number, MAP_ENTRY);
   const absent: Readonly<Record<string, string>> = Object.freeze({});
   return {
@@ -216,9 +216,9 @@ export function textMap(
 /** The codec of a message whose properties are encoded as `fields` says, in that order. */
 export function message<Message extends object>(
   name: string,
-  fields: { readonly [Key in keyof Message]-?: Field<Message[Key]> },
+  fields: { readonly [Key in keyof Message]-?: MessageField<Message[Key]> },
 ): MessageCodec<Message> {
-  const entries = Object.entries(fields) as [keyof Message, Field<unknown>][];
+  const entries = Object.entries(fields) as [keyof Message, MessageField<unknown>][];
   const byTag = new Map(entries.map((entry) => [entry[1].tag, entry]));
   const tags = [...byTag.keys()];
   const required = entries.filter(([, { absent }]) => absent !== undefined);
@@ -227,7 +227,7 @@ export function message<Message extends object>(
   const readField = (reader: MessageReader, into: Message): boolean => {
     const tag = reader.next();
     if (tag === 0) return false;
-    const [key, field] = byTag.get(tag) as [keyof Message, Field<unknown>];
+    const [key, field] = byTag.get(tag) as [keyof Message, MessageField<unknown>];
     into[key] = field.read(reader, into[key]) as Message[keyof Message];
     return true;
   };
@@ -278,10 +278,10 @@ export const NO_RESULT: {
 
 /** A codec for another shape of the same message. `fromWire` may also refuse the message. */
 export function reshaped<Message, Shape>(
-  codec: Codec<Message>,
+  codec: ProtoCodec<Message>,
   toWire: (shape: Shape) => Message,
   fromWire: (message: Message) => Shape | Malformed,
-): Codec<Shape> {
+): ProtoCodec<Shape> {
   const reshape = (read: Message | Malformed) => (isFault(read) ? read : fromWire(read));
   return {
     encode: (shape) => codec.encode(toWire(shape)),
@@ -304,7 +304,7 @@ export type OneOf<Choices> = {
 export function oneof<Choices>(
   name: string,
   fields: { readonly [Kind in keyof Choices]: Single<Choices[Kind]> },
-): Codec<OneOf<Choices>> {
+): ProtoCodec<OneOf<Choices>> {
   type Choice = { readonly kind: string } & Readonly<Record<string, unknown>>;
   const entries = Object.entries(fields) as [string, Single<unknown>][];
   const byTag = new Map(entries.map((entry) => [entry[1].tag, entry]));

@@ -28,7 +28,7 @@ export interface TopicTarget {
   readonly id?: number;
 }
 
-export interface AppendRequest {
+export interface AppendRpcRequest {
   /** Absent: the default topic. */
   readonly topic?: TopicTarget;
   readonly records: readonly NewRecord[];
@@ -49,7 +49,7 @@ export interface AppendRequest {
 
 export interface AppendOnceRequest {
   readonly idempotencyKey: string;
-  readonly append: AppendRequest;
+  readonly append: AppendRpcRequest;
 }
 
 /** Sizes are left out by default. */
@@ -118,7 +118,7 @@ export interface TransactionStamp extends SessionResponse {
 }
 
 /** Where a read begins. */
-export type ReadFrom =
+export type ReadStart =
   | { readonly kind: "offset"; readonly offset: number }
   /** The first record whose batch has this timestamp or a later one; milliseconds since 1970. */
   | { readonly kind: "timestamp"; readonly timestampMs: number }
@@ -128,10 +128,10 @@ export type ReadFrom =
   /** The last `count` records, or all when there are fewer. */
   | { readonly kind: "last"; readonly count: number };
 
-export interface ReadRequest {
+export interface ReadRpcRequest {
   /** Absent: the default topic. Null is partition 0. */
   readonly topic?: TopicTarget;
-  readonly from: ReadFrom;
+  readonly from: ReadStart;
   /**
    * The most bytes of the batches in one response, 0 for the server's default. A larger batch is
    * sent alone.

@@ -4,10 +4,10 @@
 import { isFault, type Malformed } from "../../core/base/faults.ts";
 import {
   bytes,
-  type Codec,
   message,
   nested,
   optional,
+  type ProtoCodec,
   repeated,
   text,
   textMap,
@@ -73,7 +73,7 @@ const RETRY_INFO = message<{ retryDelay: typeof DURATION.empty | null }>("google
 
 const TYPE_PREFIX = "type.googleapis.com/";
 
-export const rpcStatus: Codec<RpcStatus> = {
+export const rpcStatus: ProtoCodec<RpcStatus> = {
   encode: (status) => STATUS.encode({ ...status, details: status.details.map(packed) }),
   decode: (from) => {
     const status = STATUS.decode(from);

@@ -5,7 +5,7 @@
 import { malformed } from "../../core/base/faults.ts";
 import * as messages from "./generated/messages.ts";
 import { GENERATED_RPCS as generated } from "./generated/rpcs.ts";
-import { type Codec, reshaped } from "./message.ts";
+import { type ProtoCodec, reshaped } from "./message.ts";
 import type {
   AdminChange,
   CommitCursorRequest,
@@ -53,7 +53,7 @@ function changeFromWire(change: messages.ChangeMembershipRequest): AdminChange {
 
 const KEY_ACTS: readonly KeysRequest["act"][] = ["list", "install", "use", "remove"];
 
-const keysRequest: Codec<KeysRequest> = reshaped(
+const keysRequest: ProtoCodec<KeysRequest> = reshaped(
   messages.GossipKeysRequest,
   (request) => request,
   (request) => {
@@ -63,7 +63,7 @@ const keysRequest: Codec<KeysRequest> = reshaped(
   },
 );
 
-const roundTripRequest: Codec<messages.RoundTripRequest> = reshaped(
+const roundTripRequest: ProtoCodec<messages.RoundTripRequest> = reshaped(
   messages.RoundTripRequest,
   (request) => request,
   (request) => {
@@ -72,7 +72,7 @@ const roundTripRequest: Codec<messages.RoundTripRequest> = reshaped(
   },
 );
 
-const commitCursorRequest: Codec<CommitCursorRequest> = reshaped(
+const commitCursorRequest: ProtoCodec<CommitCursorRequest> = reshaped(
   messages.CommitCursorRequest,
   ({ expected, ...request }) => ({
     ...request,
@@ -87,7 +87,7 @@ const commitCursorRequest: Codec<CommitCursorRequest> = reshaped(
   },
 );
 
-function topicRequest(codec: Codec<messages.CreateTopicRequest>): Codec<TopicRequest> {
+function topicRequest(codec: ProtoCodec<messages.CreateTopicRequest>): ProtoCodec<TopicRequest> {
   return reshaped(codec, settingsToWire, settingsFromWire);
 }
 
@@ -96,7 +96,7 @@ export interface TopicsPage {
   readonly next: string;
 }
 
-const listTopicsResponse: Codec<TopicsPage> = reshaped(
+const listTopicsResponse: ProtoCodec<TopicsPage> = reshaped(
   messages.ListTopicsResponse,
   ({ topics, next }) => ({ topics: topics.map(settingsToWire), next }),
   ({ topics, next }) => ({ topics: topics.map(settingsFromWire), next }),
@@ -129,6 +129,6 @@ export const GET_SERVER_PATH = "/log.v1.Log/GetServer";
 /** What the caller of an RPC needs to know about it. */
 export interface Rpc<Request, Response> {
   readonly path: string;
-  readonly request: Pick<Codec<Request>, "encode">;
-  readonly response: Pick<Codec<Response>, "decode">;
+  readonly request: Pick<ProtoCodec<Request>, "encode">;
+  readonly response: Pick<ProtoCodec<Response>, "decode">;
 }

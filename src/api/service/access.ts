@@ -136,7 +136,7 @@ export function clusterNeed(operation: OperationOn<"cluster">): Need {
 export const AUTHENTICATED = "authenticated";
 
 /** By gRPC path, or REST method and route. What is not in the table is refused. */
-export type AccessTable = Readonly<Record<string, Need | typeof AUTHENTICATED>>;
+export type MethodRights = Readonly<Record<string, Need | typeof AUTHENTICATED>>;
 
 /** The .proto files say which action each of them needs. */
 const RPCS = Object.values(RPC);
@@ -148,7 +148,7 @@ const OF_WHOLE_LOG: Readonly<Record<Action, Need>> = {
   grant: GRANT,
 };
 
-export const ACCESS: AccessTable = {
+export const ACCESS: MethodRights = {
   ...Object.fromEntries(RPCS.map(({ path, action }) => [path, OF_WHOLE_LOG[action]])),
   [RPC.Trim.path]: topicNeed(DEFAULT_TOPIC, "delete"),
   [RPC.ChangeSettings.path]: clusterNeed("alter-configs"),
@@ -326,7 +326,7 @@ export class Access {
   readonly #authorizer: Authorizer;
   readonly #telemetry: Telemetry;
   readonly #anonymous: string | null;
-  readonly #table: AccessTable;
+  readonly #table: MethodRights;
   readonly #lease: RightsLease | null;
   /** The users in this member's file. They hide those of the log. */
   fileUsers: ReadonlyMap<string, unknown> = new Map();
@@ -336,7 +336,7 @@ export class Access {
     authorizer: Authorizer,
     telemetry: Telemetry,
     anonymous: string | null,
-    table: AccessTable = ACCESS,
+    table: MethodRights = ACCESS,
     lease: RightsLease | null = null,
   ) {
     this.#lease = lease;

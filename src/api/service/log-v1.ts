@@ -5,7 +5,7 @@ import type { Offset } from "../../core/base/ids.ts";
 import type { MemberInfo } from "../../core/ports/client-requests.ts";
 import { type Access, DESCRIBE, PRODUCE } from "./access.ts";
 import { RequestContext } from "./appends/append-path.ts";
-import type { AppendOptions, AppendRequests } from "./appends/append-requests.ts";
+import type { AppendLimits, AppendRequests } from "./appends/append-requests.ts";
 import { NO_CONDITIONS } from "./appends/batch-admission.ts";
 import type { GatheredRecords } from "./appends/gathered-records.ts";
 import type { MessageLimits } from "./appends/message-limits.ts";
@@ -21,7 +21,7 @@ import type { NodeRequests } from "./node-requests.ts";
 export type Servers = { readonly kind: "servers"; readonly servers: readonly MemberInfo[] };
 
 export interface LogV1Parts {
-  readonly options: AppendOptions;
+  readonly options: AppendLimits;
   readonly node: NodeRequests;
   readonly access: Access;
   readonly limits: MessageLimits;

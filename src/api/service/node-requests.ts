@@ -27,7 +27,7 @@ import { DEFAULT_PLACE } from "../../core/ports/client-requests.ts";
 import type { Clock } from "../../core/ports/clock.ts";
 import type { AccessViews } from "../../core/state/access.ts";
 import type { LimitUsage } from "../../core/state/limits.ts";
-import type { Producer } from "../../core/state/producers.ts";
+import type { ProducerState } from "../../core/state/producers.ts";
 import type { FoundPartition } from "../../core/state/topic-state.ts";
 import type { Consistency } from "../proto/generated/messages.ts";
 import { type Access, needFor } from "./access.ts";
@@ -40,13 +40,13 @@ import {
   type RequestKind,
   type Respond,
 } from "./in-flight.ts";
-import { ChargedReads, type FetchRequest } from "./memory/charged-reads.ts";
+import { type ChargedFetch, ChargedReads } from "./memory/charged-reads.ts";
 import { ResponseMemory } from "./memory/responses.ts";
 import type { Slices } from "./slices.ts";
 
 export type Done = { readonly kind: "done" };
 export const DONE: Done = { kind: "done" };
-export type Tail = Extract<Answer, { kind: "tail" }>;
+export type TailAnswer = Extract<Answer, { kind: "tail" }>;
 
 type Unnumbered<Request> = Request extends ClientRequest ? Omit<Request, "requestId"> : never;
 export type NodeRequest = Unnumbered<ClientRequest>;
@@ -250,7 +250,7 @@ export class NodeRequests {
   }
 
   /** The end of a partition. Waits for the leader until the client's deadline, if it has one. */
-  tail(caller: Caller, topic = DEFAULT_PLACE): Promise<Tail | Fault> {
+  tail(caller: Caller, topic = DEFAULT_PLACE): Promise<TailAnswer | Fault> {
     const within = Math.min(caller.timeout ?? this.timeout, TAIL_TIMEOUT_MAX) as Micros;
     return this.ask(caller, { kind: "check-tail", within, topic }, within);
   }
@@ -339,7 +339,7 @@ export class NodeRequests {
   }
 
   /** The last batches of a producer in a partition, committed or not. */
-  producer(id: number, place: TopicPlace): Producer | undefined {
+  producer(id: number, place: TopicPlace): ProducerState | undefined {
     return this.#host?.producer?.(id, place);
   }
 
@@ -412,7 +412,7 @@ export class NodeRequests {
     };
     if (request.kind === "fetch-partitions" && caller.responses !== null)
       this.reads.ask(
-        request as FetchRequest,
+        request as ChargedFetch,
         deadline,
         caller.responses,
         answered as Respond<"fetch-partitions">,

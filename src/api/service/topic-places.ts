@@ -6,7 +6,7 @@ import { murmur2 } from "../../core/base/partitioner.ts";
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC, type TopicPlace } from "../../core/entries/topics.ts";
 import { DEFAULT_PLACE } from "../../core/ports/client-requests.ts";
-import type { AppendRequest, TopicTarget } from "../proto/rpc-messages.ts";
+import type { AppendRpcRequest, TopicTarget } from "../proto/rpc-messages.ts";
 
 /** The partition that a request names; the first one of the topic if it names none. */
 export function placeOf(topic: TopicTarget | undefined): TopicPlace {
@@ -24,7 +24,7 @@ export class AppendPlaces {
   /** Counts the appends without a key, by topic. */
   readonly #turns = new Map<string, number>();
 
-  of(request: AppendRequest): TopicPlace | Fault {
+  of(request: AppendRpcRequest): TopicPlace | Fault {
     const { topic, records, batch, gzip } = request;
     if (topic === undefined || topic.name === DEFAULT_TOPIC || topic.partition !== null)
       return placeOf(topic);

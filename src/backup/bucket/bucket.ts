@@ -1,9 +1,9 @@
 // The backups of one cluster in object storage: lists, reads and deletes them.
 
 import type {
+  ObjectInfo,
   ObjectPage,
   ObjectStore,
-  StoredObject,
 } from "../../adapters/object-store/object-store.ts";
 import { assert } from "../../core/base/assert.ts";
 import { Failure } from "../../core/base/failure.ts";
@@ -33,8 +33,8 @@ export const BACKUP_MS_MAX = 24 * HOUR_MS;
 const UNNAMED_MS = 3 * BACKUP_MS_MAX;
 const DEMAND_MS = 24 * HOUR_MS;
 
-export async function listAll(store: ObjectStore, prefix: string): Promise<StoredObject[]> {
-  const all: StoredObject[] = [];
+export async function listAll(store: ObjectStore, prefix: string): Promise<ObjectInfo[]> {
+  const all: ObjectInfo[] = [];
   let token: string | null = null;
   do {
     const page: ObjectPage = await store.list(prefix, token);
@@ -114,7 +114,7 @@ export class BackupBucket {
     return corrected.reverse();
   }
 
-  async files(): Promise<Map<string, StoredObject>> {
+  async files(): Promise<Map<string, ObjectInfo>> {
     const objects = await listAll(this.store, FILES_PREFIX);
     return new Map(objects.map((object) => [object.key, object]));
   }
@@ -201,7 +201,7 @@ export class BackupBucket {
    * one is gone: another pruning may be at work, or the store fails to find what it lists.
    */
   async #spare(
-    unnamed: Map<string, StoredObject>,
+    unnamed: Map<string, ObjectInfo>,
     manifests: readonly { readonly key: string }[],
   ): Promise<boolean> {
     for (const { key } of manifests) {

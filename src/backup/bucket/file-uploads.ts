@@ -1,6 +1,6 @@
 // Uploads the files of one backup, a few at a time, and leaves out those that the bucket has.
 
-import type { StoredObject } from "../../adapters/object-store/object-store.ts";
+import type { ObjectInfo } from "../../adapters/object-store/object-store.ts";
 import { sha256Of } from "../sha256.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";
 import { encrypted } from "./keys.ts";
@@ -16,12 +16,12 @@ export class FileUploads {
   readonly #bucket: BackupBucket;
   readonly #now: () => number;
   /** The objects that the bucket has. */
-  readonly #stored: Map<string, StoredObject>;
+  readonly #stored: Map<string, ObjectInfo>;
   /** The objects of the newest backup. They are not deleted while this one runs. */
   readonly #kept = new Set<string>();
   readonly #running = new Set<Promise<unknown>>();
 
-  constructor(bucket: BackupBucket, stored: Map<string, StoredObject>, now: () => number) {
+  constructor(bucket: BackupBucket, stored: Map<string, ObjectInfo>, now: () => number) {
     this.#bucket = bucket;
     this.#stored = stored;
     this.#now = now;

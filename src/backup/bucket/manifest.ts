@@ -9,7 +9,7 @@
 // running.json the member that takes a scheduled backup now
 
 import { z } from "zod";
-import type { StoredObject } from "../../adapters/object-store/object-store.ts";
+import type { ObjectInfo } from "../../adapters/object-store/object-store.ts";
 import { BACKUP_FILE_NAME } from "../../api/backup-format/files.ts";
 import { hexOfCrc } from "../../api/backup-format/manifest.ts";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
@@ -191,7 +191,7 @@ export interface ListedBackup {
 }
 
 /** What the key of a backup says; null if it is the key of something else. */
-export function listedBackup({ key: found, writtenMs }: StoredObject): ListedBackup | null {
+export function listedBackup({ key: found, writtenMs }: ObjectInfo): ListedBackup | null {
   const form = /^backups\/(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(\d{20})-[0-9a-f]+\.json$/;
   const [key, year, month, day, hour, minute, second, index] = form.exec(found) ?? [];
   if (key === undefined) return null;

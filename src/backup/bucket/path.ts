@@ -7,7 +7,7 @@
 //
 // A trial restore looks like a real one, so a cluster replaces another only when an operator says so.
 
-import type { ObjectStore, StoredObject } from "../../adapters/object-store/object-store.ts";
+import type { ObjectInfo, ObjectStore } from "../../adapters/object-store/object-store.ts";
 import { Subfolder } from "../../adapters/object-store/subfolder.ts";
 import { Failure } from "../../core/base/failure.ts";
 import { sharesAncestor } from "../../core/entries/founding.ts";
@@ -176,7 +176,7 @@ export class BackupPath {
   }
 
   async #laterClusters(): Promise<string[]> {
-    const idOf = ({ key }: StoredObject) =>
+    const idOf = ({ key }: ObjectInfo) =>
       /^([0-9a-f]{32})\//.exec(key.slice(CLUSTERS_PREFIX.length))?.[1] ?? [];
     return [...new Set((await listAll(this.first.store, CLUSTERS_PREFIX)).flatMap(idOf))];
   }

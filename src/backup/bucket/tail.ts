@@ -8,7 +8,7 @@
 import type { Entry } from "../../core/entries/entry.ts";
 import { paddedLength } from "../../core/log/format/frame.ts";
 
-export interface Piece {
+export interface TailPiece {
   readonly entries: readonly Entry[];
   /** The size of their frames in a file. */
   readonly bytes: number;
@@ -21,13 +21,13 @@ export function piecesOf(
   entries: readonly Entry[],
   cuts: readonly number[],
   last: number,
-): Piece[] {
-  const pieces: Piece[] = [];
+): TailPiece[] {
+  const pieces: TailPiece[] = [];
   let after = 0;
   for (const cut of [...cuts, last]) {
     const own = entries.filter(({ index }) => index > after && index <= cut);
     const bytes = own.reduce((sum, { frame }) => sum + paddedLength(frame.length), 0);
-    let piece: Piece = { entries: own, bytes, last: cut };
+    let piece: TailPiece = { entries: own, bytes, last: cut };
     for (let before = pieces.at(-1); before !== undefined; before = pieces.at(-1)) {
       if (before.bytes > 0 && before.bytes >= 2 * piece.bytes) break;
       const merged = before.entries.concat(piece.entries);

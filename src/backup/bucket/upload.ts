@@ -16,10 +16,10 @@ import {
   BACKUP_STORE_BYTES,
   BackupDamage,
   BackupReader,
+  type EarlierBackup,
   framesFile,
   framesIn,
   hasTopicRecords,
-  type KnownBackup,
   lastPurged,
   makesCompacted,
   NOTHING_KNOWN,
@@ -67,7 +67,7 @@ import {
   UNFINISHED_KEY,
 } from "./manifest.ts";
 import { contentOf } from "./source.ts";
-import { type Piece, piecesOf } from "./tail.ts";
+import { piecesOf, type TailPiece } from "./tail.ts";
 
 /**
  * The progress of a backup is stored after this many files, or after an eighth of all if that is
@@ -80,7 +80,7 @@ export interface BucketBackupOptions {
   /** Version of this build. */
   readonly version: string;
   /** Opens the stream of a backup from a node, without what is `known`. */
-  readonly open: (known: KnownBackup) => AsyncIterable<BackupMessage>;
+  readonly open: (known: EarlierBackup) => AsyncIterable<BackupMessage>;
   /** Whether a new stream may succeed after this error. */
   readonly mayContinue: (error: unknown) => boolean;
   /** Wall clock, in ms. */
@@ -303,7 +303,7 @@ class BackupRun {
     this.#noted = this.#files.length;
   }
 
-  #known(): KnownBackup {
+  #known(): EarlierBackup {
     const files = this.#files;
     const lastIndex = lastIndexOf(files);
     if (this.#summary === null)
@@ -451,7 +451,7 @@ class BackupRun {
     for (const piece of piecesOf(entries, cuts, last.index)) await this.#addSegment(piece, isFull);
   }
 
-  async #addSegment({ entries, bytes: size }: Piece, isFull: boolean): Promise<void> {
+  async #addSegment({ entries, bytes: size }: TailPiece, isFull: boolean): Promise<void> {
     const before = this.#end;
     const { clusterId } = this.#headNow();
     const bytes = new Uint8Array(SEGMENT_HEADER_BYTES + size);

@@ -38,7 +38,7 @@ import type { LogFiles } from "./log-files.ts";
 import type { OfflineLog } from "./offline-log.ts";
 import { tryOpening } from "./trial-opening.ts";
 
-export interface Finding {
+export interface LogFinding {
   /**
    * "note": normal after a crash, the next start corrects it. "repair": wrong, but rebuilt from
    * intact data. "hole": the body of an entry is corrupt, and everything else is intact, so that a
@@ -52,7 +52,7 @@ export interface Finding {
 
 export interface Checked {
   readonly manifest: Manifest | null;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly LogFinding[];
   readonly segments: number;
   /** What lies before the first segment. */
   readonly archive: { readonly files: number; readonly bytes: number; readonly entries: number };
@@ -75,7 +75,7 @@ export async function checkLog(
 class Check {
   readonly #files: LogFiles;
   readonly #advance: (bytes: number) => void;
-  readonly #findings: Finding[] = [];
+  readonly #findings: LogFinding[] = [];
   /** Log positions of the checkpoints whose entries were not read yet. */
   readonly #checkpoints = new Map<number, LogPoint>();
   #point: LogPoint | null = null;
@@ -120,7 +120,7 @@ class Check {
     };
   }
 
-  #find(level: Finding["level"], file: string, position: number, what: string): void {
+  #find(level: LogFinding["level"], file: string, position: number, what: string): void {
     // The opening stops at the first damage, which the scan has usually found already.
     const isKnown = this.#findings.some((found) => found.file === file && found.level === level);
     if (!isKnown || level !== "damage") this.#findings.push({ level, file, position, what });

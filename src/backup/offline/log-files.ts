@@ -35,12 +35,12 @@ import {
 } from "../../core/log/format/segment-header.ts";
 import { StoreScan } from "../../core/log/recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../../core/log/repair/corrupt-entries.ts";
-import { Progress } from "../../terminal/terminal.ts";
+import { ProgressBar } from "../../terminal/terminal.ts";
 
 const openAsync = promisify(open);
 const closeAsync = promisify(close);
 
-export interface ScanOptions {
+export interface FileScanOptions {
   readonly truncateFrom: LogIndex | null;
   /** A corrupt entry was durable, and its body cannot be read (src/core/log/repair/corrupt-entries.ts). */
   readonly visit: (head: EntryHead, position: Position, isCorrupt: boolean) => void;
@@ -138,10 +138,10 @@ export class LogFiles {
    * Reads a store from its header to its end, including entries after corrupt ones. The evidence
    * that an entry was durable may come after it: then the store is read once more.
    */
-  async scan(base: LogIndex, header: SegmentHeader, options: ScanOptions): Promise<StoreScan> {
+  async scan(base: LogIndex, header: SegmentHeader, options: FileScanOptions): Promise<StoreScan> {
     const { visit } = options;
     let visited = 0;
-    const visitOnce: ScanOptions["visit"] = (head, position, isCorrupt) => {
+    const visitOnce: FileScanOptions["visit"] = (head, position, isCorrupt) => {
       if (head.index <= visited) return;
       visited = head.index;
       if (isCorrupt) this.#corruptEntries.add(head.index);
@@ -171,7 +171,7 @@ export class LogFiles {
   async #scanOnce(
     base: LogIndex,
     header: SegmentHeader,
-    { truncateFrom, visit, passed }: ScanOptions,
+    { truncateFrom, visit, passed }: FileScanOptions,
     durable: number,
   ): Promise<StoreScan> {
     const mayBeCorrupt = ({ index }: EntryHead): boolean => {
@@ -229,7 +229,7 @@ export async function withLogFiles<Result>(
 ): Promise<Result> {
   const files = await LogFiles.open(directory);
   const total = files.storeBytes + files.archive.bytes;
-  const progress = new Progress(label, total);
+  const progress = new ProgressBar(label, total);
   try {
     return await work(files, (bytes) => {
       progress.update(bytes, `${mebibytes(bytes)} of ${mebibytes(total)}`);

@@ -5,7 +5,7 @@ import { Failure } from "../../core/base/failure.ts";
 import type { Directory } from "../../core/offload/object-format.ts";
 import type { StoreFailure, StoreResult } from "../../core/ports/object-store.ts";
 import { awaited, type Procedure } from "./procedure.ts";
-import { type ObjectStore, readDirectory } from "./stored-objects.ts";
+import { type ReadableStore, readDirectory } from "./stored-objects.ts";
 
 export interface FoundObject {
   readonly name: string;
@@ -15,7 +15,7 @@ export interface FoundObject {
 
 /** The objects below `prefix` that were built after the entry `after`, by folder and oldest first. */
 export function* listNewer(
-  store: ObjectStore,
+  store: ReadableStore,
   prefix: string,
   after: number,
 ): Procedure<Map<string, string[]>> {
@@ -38,7 +38,7 @@ export function* listNewer(
 }
 
 /** An object does not say which key encrypts it, so each is tried. Returns why it cannot be read. */
-export function* openObject(store: ObjectStore, name: string): Procedure<FoundObject | string> {
+export function* openObject(store: ReadableStore, name: string): Procedure<FoundObject | string> {
   const keys = yield* awaited(store.perform({ kind: "keys" }));
   try {
     for (const keyId of new Set([...(keys.kind === "keys" ? keys.keyIds : []), ""])) {

@@ -8,15 +8,15 @@ import { type Entry, isMarker, type PartitionSpan } from "../../core/entries/ent
 import { type Block, type BlockRecords, decodeBlock } from "../../core/offload/object-format.ts";
 import type { FoundObject } from "./newer-objects.ts";
 import { finish } from "./procedure.ts";
-import { type ObjectStore, readRange } from "./stored-objects.ts";
+import { type ReadableStore, readRange } from "./stored-objects.ts";
 
-export interface FoundBlock extends Block {
+export interface ReplayedBlock extends Block {
   readonly object: FoundObject;
 }
 
 /** By the number of the partition, and then by offset. */
-export function blocksByPartition(objects: readonly FoundObject[]): Map<number, FoundBlock[]> {
-  const partitions = new Map<number, FoundBlock[]>();
+export function blocksByPartition(objects: readonly FoundObject[]): Map<number, ReplayedBlock[]> {
+  const partitions = new Map<number, ReplayedBlock[]>();
   for (const object of objects) {
     for (const { ordinal, blocks } of object.directory.partitions.values()) {
       if (!partitions.has(ordinal)) partitions.set(ordinal, []);
@@ -29,10 +29,10 @@ export function blocksByPartition(objects: readonly FoundObject[]): Map<number, 
 
 /** A cluster and its copy write into one folder. Throws if they have left different records at an offset. */
 export async function refuseForks(
-  store: ObjectStore,
-  blocks: readonly FoundBlock[],
+  store: ReadableStore,
+  blocks: readonly ReplayedBlock[],
 ): Promise<void> {
-  let furthest: FoundBlock | null = null;
+  let furthest: ReplayedBlock | null = null;
   for (const block of blocks) {
     if (furthest !== null && block.firstOffset < furthest.endOffset && block.crc !== furthest.crc) {
       const [one, other] = [await read(store, furthest), await read(store, block)];
@@ -50,7 +50,7 @@ export async function refuseForks(
   }
 }
 
-export interface Replay {
+export interface ObjectReplay {
   /** The last entry that the restored cluster has. */
   readonly after: number;
   /** No intact block has these offsets. */
@@ -63,9 +63,9 @@ export interface Replay {
  * open transactions, so that includes their earlier records.
  */
 export async function* replay(
-  store: ObjectStore,
-  blocks: readonly FoundBlock[],
-  { after, missing, passed }: Replay,
+  store: ReadableStore,
+  blocks: readonly ReplayedBlock[],
+  { after, missing, passed }: ObjectReplay,
 ): AsyncGenerator<Entry[]> {
   let next: number = blocks[0]?.firstOffset ?? 0;
   let open: Entry[] = [];
@@ -99,7 +99,7 @@ function endOf({ partition }: Entry): number {
 }
 
 /** Null if it is damaged. */
-async function read(store: ObjectStore, block: FoundBlock): Promise<BlockRecords | null> {
+async function read(store: ReadableStore, block: ReplayedBlock): Promise<BlockRecords | null> {
   const bytes = await finish(readRange(store, block.object, block.position, block.bytes));
   const records = "reason" in bytes ? null : decodeBlock(bytes, block, true);
   return typeof records === "string" ? null : records;

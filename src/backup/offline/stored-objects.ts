@@ -21,7 +21,7 @@ const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 const OBJECTS_AT_ONCE = 16;
 
 /** The store repeats a read that has failed or was broken off, so a short answer is the object's fault. */
-export interface ObjectStore {
+export interface ReadableStore {
   perform(operation: StoreOperation): StoreResult | Promise<StoreResult>;
 }
 
@@ -36,7 +36,7 @@ const corrupt = (what: string): ObjectDamage => ({ reason: "corrupt", what });
 
 /** Throws a Failure if the store cannot be reached, or a key is not at hand. */
 export function* readRange(
-  store: ObjectStore,
+  store: ReadableStore,
   { name, keyId }: Named,
   position: number,
   length: number,
@@ -53,7 +53,7 @@ export function* readRange(
 
 /** Of an object that the log lists, it must be the directory that the log has recorded. */
 export function* readDirectory(
-  store: ObjectStore,
+  store: ReadableStore,
   object: Named | StoredObject,
 ): Procedure<Directory | ObjectDamage> {
   const listed = "directoryBytes" in object ? object : undefined;
@@ -65,7 +65,7 @@ export function* readDirectory(
   return typeof directory === "string" ? corrupt(directory) : directory;
 }
 
-function* directoryLength(store: ObjectStore, object: Named): Procedure<number | ObjectDamage> {
+function* directoryLength(store: ReadableStore, object: Named): Procedure<number | ObjectDamage> {
   const preamble = yield* readRange(store, object, 0, PREAMBLE_BYTES);
   if ("reason" in preamble) return preamble;
   const length = directoryBytesOf(preamble);
@@ -74,7 +74,7 @@ function* directoryLength(store: ObjectStore, object: Named): Procedure<number |
 
 /** Checks every frame. It stops when `take` returns false. */
 export function* readBlocks(
-  store: ObjectStore,
+  store: ReadableStore,
   object: Named,
   blocks: readonly Block[],
   take: (block: Block, records: BlockRecords | ObjectDamage) => Procedure<boolean> | boolean,

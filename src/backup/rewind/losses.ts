@@ -3,7 +3,7 @@
 import type { Control } from "../../core/entries/entry.ts";
 
 /** The offsets from the first to the last record that a partition lacks. */
-export interface Gap {
+export interface LostOffsets {
   readonly topic: string;
   readonly partition: number;
   readonly startOffset: number;
@@ -11,15 +11,15 @@ export interface Gap {
   readonly endOffset: number;
 }
 
-export interface Losses {
+export interface RewindLosses {
   /** Trimmed, deleted or offloaded after the cut. */
-  readonly missing: Gap[];
+  readonly missing: LostOffsets[];
   /** Like `missing`, but these records may also have been written after the cut. */
-  readonly doubtful: Gap[];
+  readonly doubtful: LostOffsets[];
   /** Compacted, either before or after the cut: the log does not say when. */
-  readonly compacted: Gap[];
+  readonly compacted: LostOffsets[];
   /** Restored as aborted, although their transactions may have been committed before the cut. */
-  readonly hidden: Gap[];
+  readonly hidden: LostOffsets[];
   /** The cursors and groups that are restored to an earlier position. */
   readonly rewound: string[];
   /** The topics whose settings of that time are unknown. They have later ones. */
@@ -34,7 +34,7 @@ export interface Losses {
   readonly trims: Control[];
 }
 
-export function describeGap({ topic, partition, startOffset, endOffset }: Gap): string {
+export function describeGap({ topic, partition, startOffset, endOffset }: LostOffsets): string {
   const last = endOffset - 1;
   const some = last === startOffset ? `offset ${last}` : `offsets ${startOffset} to ${last}`;
   const offsets = endOffset === Infinity ? `any from offset ${startOffset}` : some;
@@ -42,7 +42,7 @@ export function describeGap({ topic, partition, startOffset, endOffset }: Gap): 
 }
 
 /** Each kind of difference from the log of that time: a heading, and one line for each place. */
-export function describeLosses(losses: Omit<Losses, "trims">): [string, ...string[]][] {
+export function describeLosses(losses: Omit<RewindLosses, "trims">): [string, ...string[]][] {
   const { missing, doubtful, compacted, hidden, rewound, reconfigured } = losses;
   const indented = (name: string) => `  ${name}`;
   const all: [string, ...string[]][] = [
@@ -79,14 +79,14 @@ export function describeLosses(losses: Omit<Losses, "trims">): [string, ...strin
 }
 
 /** Names an earlier time at which transactions and consumers are known, if they are not at this one. */
-export function adviseTime(losses: Omit<Losses, "trims">): string[] {
+export function adviseTime(losses: Omit<RewindLosses, "trims">): string[] {
   const { hidden, rewound, assumesTimeout, exactUntil } = losses;
   const isUnknown = hidden.length + rewound.length > 0 || assumesTimeout === true;
   if (!isUnknown || exactUntil === undefined) return [];
   return [`all transactions and consumers are known with --exact --until ${exactUntil}`];
 }
 
-export function noLosses(): Losses {
+export function noLosses(): RewindLosses {
   const gaps = { missing: [], doubtful: [], compacted: [], hidden: [] };
   return { ...gaps, rewound: [], reconfigured: [], trims: [] };
 }

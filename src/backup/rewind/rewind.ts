@@ -34,11 +34,11 @@ import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
 import { decodeEarlierMachine, encodeEarlierMachine } from "../../core/state/earlier-machine.ts";
 import { PRODUCERS_MAX } from "../../core/state/producers.ts";
 import { encodeStateAt, State, type StateAt } from "../../core/state/state.ts";
-import { firstKept, type Partition, type Topic } from "../../core/state/topic.ts";
+import { firstKept, type Partition, type TopicEntry } from "../../core/state/topic.ts";
 import { pagesOf } from "../../core/state/topic-pages.ts";
 import type { ObjectCheck } from "../objects.ts";
 import type { Procedure } from "../offline/procedure.ts";
-import type { Losses } from "./losses.ts";
+import type { RewindLosses } from "./losses.ts";
 import type { RewoundAborts } from "./rewound-aborts.ts";
 import { RewoundObjects } from "./rewound-objects.ts";
 import { type RewoundRanges, RewoundTransactions } from "./rewound-transactions.ts";
@@ -214,7 +214,7 @@ export class Rewind {
    * adds what the state lacks to `losses`.
    */
   *end(
-    losses: Losses,
+    losses: RewindLosses,
     open: ObjectCheck["open"],
   ): Procedure<{ checkpoint: Checkpoint; offloaded: ReadonlySet<string> }> {
     this.#maybeStopAtEarlier();
@@ -298,9 +298,9 @@ export class Rewind {
   /** Aborts what was not committed at the cut. */
   #ranges(
     { groups }: StateAt,
-    topics: readonly Topic[],
+    topics: readonly TopicEntry[],
     partitions: ReadonlyMap<PartitionId, Partition>,
-    losses: Losses,
+    losses: RewindLosses,
   ): RewoundRanges {
     // The entry that gave a group its offsets may also have decided a transaction.
     const settled = groups.filter(({ timestamp }) => timestamp <= this.#untilMs);
@@ -322,7 +322,7 @@ export class Rewind {
   }
 
   /** The topics at the cut. The arguments are the next partition ids of the two states. */
-  #topics(firstId: number, endId: number): { topics: Topic[]; nextPartition: number } {
+  #topics(firstId: number, endId: number): { topics: TopicEntry[]; nextPartition: number } {
     const { index } = this.#point;
     const known = this.#earlier.topics.all;
     // Partitions are numbered as they are created. If a creation is missing, a deleted topic gets new
@@ -341,7 +341,7 @@ export class Rewind {
   }
 
   /** Marks a topic from the later state as unfinished again if its `restore-topic` finished after the cut. */
-  #markedAsThen(topic: Topic): Topic {
+  #markedAsThen(topic: TopicEntry): TopicEntry {
     const end = this.#changes.find(({ control }) => {
       const change = control?.kind === "topic" ? control.change : null;
       const isOwn = change?.kind === "configure" && change.id === topic.createdIndex;
@@ -352,7 +352,7 @@ export class Rewind {
   }
 
   /** Names the topics that were created before the origin, and changed after the cut. */
-  #reportUnknown(topics: readonly Topic[], losses: Losses): void {
+  #reportUnknown(topics: readonly TopicEntry[], losses: RewindLosses): void {
     const { index } = this.#point;
     for (const { name, changedIndex } of topics)
       if (changedIndex > index) losses.reconfigured.push(name);
@@ -366,7 +366,12 @@ export class Rewind {
     }
   }
 
-  #partition(topic: Topic, ordinal: number, objects: RewoundObjects, losses: Losses): Partition {
+  #partition(
+    topic: TopicEntry,
+    ordinal: number,
+    objects: RewoundObjects,
+    losses: RewindLosses,
+  ): Partition {
     const { name, partitions, settings } = topic;
     const id = partitions[ordinal] as PartitionId;
     const { index } = this.#point;
@@ -449,7 +454,7 @@ export class Rewind {
     later: StateAt,
     partitions: ReadonlyMap<PartitionId, Partition>,
     hiddenFrom: number,
-    losses: Losses,
+    losses: RewindLosses,
   ): Pick<StateAt, "cursors" | "groups"> {
     const { timestamp } = this.#point;
     const within = (id: PartitionId, offset: Offset | null) => {
@@ -486,9 +491,9 @@ export class Rewind {
    * begins there too, and a new entry trims it.
    */
   #machine(
-    topics: readonly Topic[],
+    topics: readonly TopicEntry[],
     partitions: ReadonlyMap<PartitionId, Partition>,
-    losses: Losses,
+    losses: RewindLosses,
   ): { machine: FrozenBytes; startOffset: Offset } {
     const { startOffset } = partitions.get(DEFAULT_PARTITION) as Partition;
     if (this.#later.takeMachine().length === 0) return { machine: EMPTY_BYTES, startOffset };
@@ -540,7 +545,7 @@ function widened(range: Range | null, startOffset: Offset, endOffset: Offset): R
 }
 
 /** Applies changes to topics. Unlike the state, it skips those of a topic that it does not know. */
-function replayed(known: readonly Topic[], changes: readonly EntryHead[], firstId: number) {
+function replayed(known: readonly TopicEntry[], changes: readonly EntryHead[], firstId: number) {
   const topics = new Map(known.map((topic) => [topic.name, topic]));
   let nextId = firstId;
   for (const { control, index, timestamp } of changes) {

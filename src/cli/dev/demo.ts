@@ -10,7 +10,7 @@ import { type CairnClient, CairnError } from "../../client/client.ts";
 import { grouped, plural } from "../../core/base/encoding/counts.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../terminal/signals.ts";
-import { Output, Progress, paint, printNote } from "../../terminal/terminal.ts";
+import { Output, ProgressBar, paint, printNote } from "../../terminal/terminal.ts";
 import { connectTo, describeCairnError, type Target } from "../connect.ts";
 import { findContradictions, type NodeLog } from "./demo-proof.ts";
 import { type DemoText, findDemoText, readText } from "./demo-text.ts";
@@ -135,7 +135,7 @@ class Demo {
   /** Appends the text. Half-way, the leader is killed and later restarted. */
   async #write(client: CairnClient): Promise<void> {
     const { lines } = this.#text;
-    const progress = new Progress("append ", lines.length, 0);
+    const progress = new ProgressBar("append ", lines.length, 0);
     let kill: Promise<void> | null = null;
     const writer = new DemoWriter(client, lines, (acknowledged) => {
       const leads = this.#nameOf(client.leader);
@@ -168,7 +168,7 @@ class Demo {
     await this.#say("speed", speed);
   }
 
-  async #killLeader(writer: DemoWriter, progress: Progress): Promise<void> {
+  async #killLeader(writer: DemoWriter, progress: ProgressBar): Promise<void> {
     const victim = await this.#waitForLeader(null);
     // Kills it while an append is in flight, so that the client does not know the outcome.
     await writer.inFlight();

@@ -14,7 +14,7 @@ import {
   clientBase,
 } from "../../agent/security/certificate-files.ts";
 import { PROFILE_PATH } from "../../client/profile.ts";
-import { CERTS_DIR, CONFIG_FILE, type Configuration, INSTALLED } from "./configuration.ts";
+import { CERTS_DIR, CONFIG_FILE, INSTALLED, type InitConfiguration } from "./configuration.ts";
 
 export const COMPOSE_FILE = "compose.yaml";
 
@@ -44,7 +44,7 @@ export function composeText(environment: NodeJS.ProcessEnv): string {
 /** Returns the file's name. The authority's key and the other nodes' keys are never in it. */
 export async function writeBundle(
   name: string,
-  config: Configuration,
+  config: InitConfiguration,
   isCompose: boolean,
 ): Promise<string> {
   const [top, owner] = isCompose

@@ -33,27 +33,27 @@ kafka-listeners: SASL_SSL://0.0.0.0:9092
 metrics-addr: 127.0.0.1:9464
 `;
 
-export interface ConfigFlags {
+export interface InitConfigFlags {
   readonly backupTo?: string;
   readonly s3Endpoint?: string;
   readonly retention?: string;
   readonly metricsAddr?: string;
 }
 
-export interface Node {
+export interface InitNode {
   readonly name: string;
   readonly address: string;
   /** For its certificate. */
   readonly hosts: readonly string[];
 }
 
-export class Configuration {
-  readonly nodes: Node[];
+export class InitConfiguration {
+  readonly nodes: InitNode[];
   /** Null if there was no file. */
   readonly #text: string | null;
   readonly #document: Document;
 
-  private constructor(text: string | null, nodes: Node[]) {
+  private constructor(text: string | null, nodes: InitNode[]) {
     this.#text = text;
     this.#document = parseDocument(text ?? TEMPLATE);
     this.nodes = nodes;
@@ -62,14 +62,14 @@ export class Configuration {
       if (file.startsWith(`${INSTALLED}/`)) this.set(key, path.relative(INSTALLED, file));
   }
 
-  static read(): Configuration {
-    if (!existsSync(CONFIG_FILE)) return new Configuration(null, []);
+  static read(): InitConfiguration {
+    if (!existsSync(CONFIG_FILE)) return new InitConfiguration(null, []);
     const own = { "config-file": CONFIG_FILE, "node-name": "any" };
     const { values, problems } = new GivenSettings(own, {}, (key) => `--${key}`);
     if (values.peers === null) problems.push(`${CONFIG_FILE} has no peers: use an empty folder`);
     if (problems.length > 0) throw new CommandError(problems, EXIT.usage);
     const nodes = (values.peers ?? []).map(({ id, address }) => nodeOf(`${id}=${address}`));
-    const config = new Configuration(readText(CONFIG_FILE, "init"), nodes);
+    const config = new InitConfiguration(readText(CONFIG_FILE, "init"), nodes);
     if (config.get("node-name") === undefined && config.get("certs-dir") === CERTS_DIR)
       return config;
     const what = `${CONFIG_FILE} is the copy of one machine, or was not written by this command`;
@@ -106,8 +106,8 @@ export class Configuration {
   }
 
   /** Returns the nodes that are new. A known one gets the typed hosts, and keeps its port by default. */
-  addNodes(typed: readonly string[]): Node[] {
-    const added: Node[] = [];
+  addNodes(typed: readonly string[]): InitNode[] {
+    const added: InitNode[] = [];
     const peers = (): string => this.nodes.map(({ name, address }) => `${name}=${address}`).join();
     const before = peers();
     const names = new Set<string>();
@@ -124,7 +124,7 @@ export class Configuration {
     return added;
   }
 
-  apply({ retention, backupTo, s3Endpoint, metricsAddr }: ConfigFlags): void {
+  apply({ retention, backupTo, s3Endpoint, metricsAddr }: InitConfigFlags): void {
     if (retention !== undefined && retention !== this.get("topic-retention-ms")) {
       timeOf("--retention", retention);
       const how = `change it with \`cairn settings set topic-retention-ms=${retention}\``;
@@ -182,7 +182,7 @@ export class Configuration {
 }
 
 /** Reads NAME=HOST, perhaps with a port, and with further hosts for the certificate after commas. */
-function nodeOf(text: string, defaultPort = PORT): Node {
+function nodeOf(text: string, defaultPort = PORT): InitNode {
   const [, name = "", first = "", more = ""] = /^([^=]+)=([^,]+)(?:,(.+))?$/.exec(text) ?? [];
   if (name === "")
     throw new CommandError(`expected NAME=HOST, such as n1=10.0.0.1, got "${text}"`, EXIT.usage);

@@ -35,14 +35,14 @@ import { COMPOSE_FILE, composeText, writeBundle } from "./bundle.ts";
 import {
   CERTS_DIR,
   CONFIG_FILE,
-  type ConfigFlags,
-  Configuration,
   DATA_DIRS,
+  type InitConfigFlags,
+  InitConfiguration,
+  type InitNode,
   NO_BACKUPS,
-  type Node,
 } from "./configuration.ts";
 
-export interface InitFlags extends ConfigFlags {
+export interface InitFlags extends InitConfigFlags {
   readonly compose?: boolean;
   readonly renew?: boolean;
   readonly json?: boolean;
@@ -54,7 +54,7 @@ const CREDENTIALS = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] as const;
 const ROOT = "root";
 
 export async function runInit(typed: readonly string[], flags: InitFlags): Promise<void> {
-  const config = Configuration.read();
+  const config = InitConfiguration.read();
   checkFolder(config, typed, flags);
   const added = config.addNodes(typed);
   config.apply(flags);
@@ -82,7 +82,7 @@ export async function runInit(typed: readonly string[], flags: InitFlags): Promi
 }
 
 /** Refuses what would replace a lost secret with a new one, or take over another program's files. */
-function checkFolder(config: Configuration, typed: readonly string[], flags: InitFlags): void {
+function checkFolder(config: InitConfiguration, typed: readonly string[], flags: InitFlags): void {
   const refusal = (...lines: string[]) => new CommandError(lines, EXIT.usage);
   const authority = certificateFiles(CERTS_DIR, AUTHORITY_BASE).cert;
   if (config.isNew) {
@@ -107,7 +107,7 @@ function checkFolder(config: Configuration, typed: readonly string[], flags: Ini
 }
 
 /** Refuses a cluster without backups, or with plain records in a bucket, unless that was chosen. */
-function checkStores(config: Configuration, { backupTo }: InitFlags): void {
+function checkStores(config: InitConfiguration, { backupTo }: InitFlags): void {
   if (config.isNew && backupTo === undefined)
     throw new CommandError(
       `--backup-to: missing; name s3://bucket/path, or ${NO_BACKUPS} if the disks may hold the only copies`,
@@ -124,7 +124,7 @@ function checkStores(config: Configuration, { backupTo }: InitFlags): void {
 }
 
 /** Returns patterns for the secrets of this folder, also for those of an unpacked bundle. */
-function listSecrets(config: Configuration, flags: InitFlags): string[] {
+function listSecrets(config: InitConfiguration, flags: InitFlags): string[] {
   const named = [...config.files].filter(([setting]) => /key|credentials|users/.test(setting));
   const files = [
     ...[KEY_FILE, CREDENTIALS_DIR, ...named.map(([, file]) => file)],
@@ -135,7 +135,7 @@ function listSecrets(config: Configuration, flags: InitFlags): string[] {
 }
 
 /** Returns the files that it wrote. It needs the authority's key only then. */
-async function writeCertificates(config: Configuration, renew: boolean): Promise<string[]> {
+async function writeCertificates(config: InitConfiguration, renew: boolean): Promise<string[]> {
   const filesOf = (base: string) => certificateFiles(CERTS_DIR, base);
   const isDue = (base: string): boolean =>
     renew || !existsSync(filesOf(base).key) || isRevoked(filesOf(base).cert);
@@ -144,7 +144,7 @@ async function writeCertificates(config: Configuration, renew: boolean): Promise
     await createAuthority(CERTS_DIR, "Cairn CA");
     written.push(filesOf(AUTHORITY_BASE).cert);
   }
-  const lacks = ({ name, hosts }: Node): boolean => {
+  const lacks = ({ name, hosts }: InitNode): boolean => {
     const { cert } = filesOf(name);
     return !existsSync(cert) || hostsMissingIn(readBytes(cert, "init"), hosts).length > 0;
   };
@@ -167,7 +167,7 @@ async function writeCertificates(config: Configuration, renew: boolean): Promise
 }
 
 /** The typed hosts, and those that the node advertises. On loopback, that is the machine's name. */
-function hostsFor({ name, hosts }: Node, config: Configuration): string[] {
+function hostsFor({ name, hosts }: InitNode, config: InitConfiguration): string[] {
   const advertised = advertisedHosts(config.agentConfigOf(name));
   if (!isInImage() || !advertised.includes(hostname())) return [...hosts, ...advertised];
   // This container's name is not the machine's.
@@ -179,7 +179,7 @@ function hostsFor({ name, hosts }: Node, config: Configuration): string[] {
 }
 
 /** Adds the key of the backups and the bucket's credentials, unless the configuration has its own. */
-async function writeBackupSecrets(config: Configuration): Promise<string[]> {
+async function writeBackupSecrets(config: InitConfiguration): Promise<string[]> {
   const written: string[] = [];
   const writeOnce = async (file: string, secret: string): Promise<void> => {
     if (existsSync(file)) return;
@@ -208,7 +208,7 @@ async function writeBackupSecrets(config: Configuration): Promise<string[]> {
 }
 
 /** False if the profile has the addresses of all nodes already. */
-async function updateProfile(before: Profile | null, nodes: readonly Node[]): Promise<boolean> {
+async function updateProfile(before: Profile | null, nodes: readonly InitNode[]): Promise<boolean> {
   const addresses = Object.fromEntries(nodes.map(({ name, address }) => [name, address]));
   const own = before !== null && "ca" in before ? before : null;
   if (nodes.every(({ name, address }) => own?.addresses[name] === address)) return false;
@@ -222,7 +222,7 @@ async function updateProfile(before: Profile | null, nodes: readonly Node[]): Pr
   return true;
 }
 
-function describeMoves(before: Profile | null, nodes: readonly Node[]): string[] {
+function describeMoves(before: Profile | null, nodes: readonly InitNode[]): string[] {
   return nodes.flatMap(({ name, address }) => {
     const old = before?.addresses[name] ?? address;
     if (old === address) return [];
@@ -231,8 +231,8 @@ function describeMoves(before: Profile | null, nodes: readonly Node[]): string[]
 }
 
 function describeNextSteps(
-  config: Configuration,
-  added: readonly Node[],
+  config: InitConfiguration,
+  added: readonly InitNode[],
   isCompose: boolean,
 ): string[] {
   const cairn = programName();

@@ -9,7 +9,7 @@ import type { Api } from "../../api/kafka/protocol/schema.ts";
 import * as topicApis from "../../api/kafka/protocol/topic-apis.ts";
 import * as transactionApis from "../../api/kafka/protocol/transaction-apis.ts";
 import { describeError } from "../../core/base/failure.ts";
-import { Connection, type HostPort, reachCluster } from "./connection.ts";
+import { BrokerConnection, type HostPort, reachCluster } from "./connection.ts";
 import { parseFlags } from "./flags.ts";
 
 const TIMEOUT_MS = 5000;
@@ -38,7 +38,7 @@ export async function runApiVersions(
 }
 
 async function apisAt(address: HostPort, timeoutMs: number): Promise<string> {
-  const connection = await Connection.open(address, timeoutMs);
+  const connection = await BrokerConnection.open(address, timeoutMs);
   connection.close();
   const served = connection.served.toSorted((a, b) => a.apiKey - b.apiKey);
   const lines = served.map(({ apiKey, minVersion: min, maxVersion: max }) => {

@@ -24,7 +24,7 @@ const QUIET_MS = 2000;
 /** A larger size shows another protocol, such as HTTP or TLS. */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
 
-export class Connection {
+export class BrokerConnection {
   /** The APIs that the broker serves. */
   served: Response<typeof ApiVersions>["apiKeys"] = [];
   readonly #socket: Socket;
@@ -32,8 +32,8 @@ export class Connection {
   readonly #frames = new Frames();
   #correlationId = 0;
 
-  static async open(address: HostPort, silenceMs = SILENCE_MS_MAX): Promise<Connection> {
-    const connection = new Connection(address, silenceMs);
+  static async open(address: HostPort, silenceMs = SILENCE_MS_MAX): Promise<BrokerConnection> {
+    const connection = new BrokerConnection(address, silenceMs);
     connection.served = (await connection.#exchange(ApiVersions, 0, {})).apiKeys;
     connection.#socket.setTimeout(SILENCE_MS_MAX);
     return connection;
@@ -86,7 +86,7 @@ export class Connection {
 }
 
 export interface Reached {
-  readonly connection: Connection;
+  readonly connection: BrokerConnection;
   readonly cluster: Response<typeof Metadata>;
 }
 
@@ -116,7 +116,7 @@ export async function reachCluster(list: string | undefined, timeoutMs: number):
 }
 
 async function reach(address: HostPort, silenceMs: number): Promise<Reached> {
-  const connection = await Connection.open(address, silenceMs);
+  const connection = await BrokerConnection.open(address, silenceMs);
   const cluster = await connection.ask(Metadata, { topics: null, allowAutoTopicCreation: false });
   if (cluster.controllerId >= 0) return { connection, cluster };
   connection.close();

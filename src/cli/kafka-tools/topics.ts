@@ -11,7 +11,7 @@ import {
 } from "../../api/kafka/protocol/topic-apis.ts";
 import { visible } from "../../core/base/encoding/visible-text.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
-import { type Connection, type Reached, reachCluster } from "./connection.ts";
+import { type BrokerConnection, type Reached, reachCluster } from "./connection.ts";
 import { type Flags, parseFlags, UsageError } from "./flags.ts";
 
 /** As long as Kafka's tool waits, so an init script may start before the broker. */
@@ -39,7 +39,7 @@ type FlagName = keyof typeof KINDS;
 type Topic = Reached["cluster"]["topics"][number] & { readonly name: string };
 
 interface Call {
-  readonly connection: Connection;
+  readonly connection: BrokerConnection;
   readonly flags: Flags<FlagName>;
   /** Those that --topic matches, or all; sorted. */
   readonly topics: readonly Topic[];

@@ -18,8 +18,8 @@ import { grouped } from "../../core/base/encoding/counts.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { type Place, placeOf } from "../../terminal/notation/place.ts";
-import { Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
+import { type PlaceInLog, placeOf } from "../../terminal/notation/place.ts";
+import { Output, ProgressBar, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import {
   type ClusterFlags,
@@ -120,7 +120,7 @@ async function checkReachable(target: Target): Promise<void> {
 }
 
 interface Wanted {
-  readonly place: Place;
+  readonly place: PlaceInLog;
   readonly until: Until | null;
   /** Instead of `place`: the number of last records. */
   readonly last: number | null;
@@ -176,7 +176,7 @@ async function findSpan(
 /** Refuses an offset for several partitions. */
 function checkOffsetFlag(
   flag: string,
-  place: Place | null,
+  place: PlaceInLog | null,
   topic: string,
   partitions: number,
   remedy: string,
@@ -260,7 +260,7 @@ async function copy(
   { follow = false, awaitsReader = false },
 ): Promise<void> {
   const output = new Output();
-  let progress: Progress | null = null;
+  let progress: ProgressBar | null = null;
   const rate = new Rate();
   const chunk = new Chunk(output, awaitsReader);
   const beyond = new AbortController();
@@ -275,7 +275,7 @@ async function copy(
     for await (const record of read({ onBeyondEnd, signal })) {
       // On a terminal the records themselves show the progress.
       if (done === 0 && process.stdout.isTTY !== true) {
-        progress = new Progress("reading", recordsFrom(record.offset));
+        progress = new ProgressBar("reading", recordsFrom(record.offset));
       }
       format(record, chunk);
       done++;

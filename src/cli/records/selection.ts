@@ -3,15 +3,15 @@
 
 import type { ReadRecord } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { type Place, placeOf } from "../../terminal/notation/place.ts";
+import { type PlaceInLog, placeOf } from "../../terminal/notation/place.ts";
 
 /** How far a record's timestamp may be ahead of its append. By default, Kafka's producers are refused beyond this. */
 const AHEAD_MS_MAX = 3_600_000;
 
 /** The exclusive end of the output. */
-export type Until = Exclude<Place, "begin">;
+export type Until = Exclude<PlaceInLog, "begin">;
 
-export function parseUntil(text: string, from: Place, nowMs: number): Until {
+export function parseUntil(text: string, from: PlaceInLog, nowMs: number): Until {
   const until = placeOf(text, nowMs, "--until");
   const areAlike = typeof from === typeof until && typeof until !== "string";
   if (until === "begin" || (areAlike && until < from))
@@ -30,14 +30,14 @@ export function isBefore({ offset, timestampMs }: ReadRecord, until: Until | nul
 }
 
 /** Whether `select` filters by time, and so may skip records in the middle of a read. */
-export function skipsRecords(from: Place, until: Until | null): boolean {
+export function skipsRecords(from: PlaceInLog, until: Until | null): boolean {
   return from instanceof Date || until instanceof Date;
 }
 
 /** At most `count` records from `from` to `until`. Times may be in any order, so no time ends the read. */
 export async function* select<Item extends ReadRecord>(
   records: AsyncIterable<Item>,
-  from: Place,
+  from: PlaceInLog,
   until: Until | null,
   count: number | null,
 ): AsyncGenerator<Item, void, undefined> {

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import path from "node:path";
 import {
-  type Expiry,
+  type CertificateExpiry,
   expiryOf,
   howToRenew,
   SERVER_AUTH,
@@ -171,7 +171,7 @@ function print(flags: CertsFlags, files: { cert: string; key: string }): Promise
   return printResult(flags, files, [files.cert, `${files.key}  (keep it secret)`]);
 }
 
-interface Shown extends Expiry {
+interface Shown extends CertificateExpiry {
   readonly file: string;
   readonly issuer: string;
   /** The authority's name and key, as agents log it when they refuse a certificate. */

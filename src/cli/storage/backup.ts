@@ -18,7 +18,7 @@ import { type BackupHead, type CairnClient, CairnError } from "../../client/clie
 import { grouped } from "../../core/base/encoding/counts.ts";
 import { parseSize } from "../../core/base/encoding/units.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { Progress, printNote, printResult, Rate } from "../../terminal/terminal.ts";
+import { ProgressBar, printNote, printResult, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
 import { type BucketFlags, backUpTo, describeReach, printTaken, withBucket } from "./bucket.ts";
@@ -190,7 +190,7 @@ async function copyAndCheck(
 class RateLimit {
   readonly #rate: number | null;
   readonly #signal: AbortSignal;
-  readonly #progress: Progress;
+  readonly #progress: ProgressBar;
   readonly #total: number;
   readonly #since = new Rate();
   #bytes = 0;
@@ -199,7 +199,7 @@ class RateLimit {
     this.#rate = rate;
     this.#signal = signal;
     this.#total = total;
-    this.#progress = new Progress("backing up", total);
+    this.#progress = new ProgressBar("backing up", total);
   }
 
   async add(bytes: number): Promise<void> {

@@ -8,7 +8,7 @@ import { lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { copyDurably, makeDirectory, syncDirectory } from "../../adapters/disk/durable-files.ts";
 import { FileDisk } from "../../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
-import { type Checked, checkLog, type Finding } from "../../backup/offline/log-check.ts";
+import { type Checked, checkLog, type LogFinding } from "../../backup/offline/log-check.ts";
 import { filesAndBytes, mebibytes, withLogFiles } from "../../backup/offline/log-files.ts";
 import { recoverCommand } from "../../backup/offline/single-node.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../backup/offline/trial-opening.ts";
@@ -162,7 +162,7 @@ function linesOf(checked: Checked, losses: Losses | null): string[] {
   return [...head, ...findings.map(lineOf), ...hint, ...start, `${found} in ${size}: ${verdict}`];
 }
 
-function lineOf({ level, file, position, what }: Finding): string {
+function lineOf({ level, file, position, what }: LogFinding): string {
   const found = level === "hole" ? "corrupt" : level;
   return paint(COLOURS[level], `${found}: ${file} at byte ${position}: ${what}`, process.stdout);
 }

@@ -7,8 +7,8 @@ import { REAL_PACKING } from "../../adapters/packing.ts";
 import { type FoundObject, listNewer, openObject } from "../../backup/offline/newer-objects.ts";
 import { blocksByPartition, refuseForks, replay } from "../../backup/offline/object-replay.ts";
 import { awaited, finish } from "../../backup/offline/procedure.ts";
-import { type ObjectStore, readEach } from "../../backup/offline/stored-objects.ts";
-import { describeGap, type Gap } from "../../backup/rewind/losses.ts";
+import { type ReadableStore, readEach } from "../../backup/offline/stored-objects.ts";
+import { describeGap, type LostOffsets } from "../../backup/rewind/losses.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
 import { equalBytes } from "../../core/base/encoding/bytes.ts";
 import { grouped } from "../../core/base/encoding/counts.ts";
@@ -17,7 +17,7 @@ import { bodyOf, type Entry } from "../../core/entries/entry.ts";
 import { recordsOfBody } from "../../core/entries/entry-records.ts";
 import { markTombstones, timeOf } from "../../core/entries/record-batch.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { Progress, printResult, printWarning } from "../../terminal/terminal.ts";
+import { ProgressBar, printResult, printWarning } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 import { countOf } from "./entry-lines.ts";
@@ -42,7 +42,7 @@ export interface Imported {
   appended: number;
   /** An earlier run has appended these. */
   skipped: number;
-  readonly missing: Gap[];
+  readonly missing: LostOffsets[];
 }
 
 export async function runImport(folder: string, flags: ImportFlags & OutputFlags): Promise<void> {
@@ -73,7 +73,7 @@ export async function importObjects(
 }
 
 async function findObjects(
-  store: ObjectStore,
+  store: ReadableStore,
   folder: string,
   after: number,
   allowMissing: boolean,
@@ -92,7 +92,7 @@ async function findObjects(
       EXIT.usage,
     );
   }
-  const progress = new Progress("opening objects", names.length);
+  const progress = new ProgressBar("opening objects", names.length);
   let done = 0;
   const opening = readEach(names, (name) => {
     progress.update(done++, `${grouped(done)} of ${grouped(names.length)}`);
@@ -117,7 +117,7 @@ const ALLOW_MISSING = "to go on without these records, add --allow-missing";
 
 async function copyObjects(
   client: CairnClient,
-  store: ObjectStore,
+  store: ReadableStore,
   objects: readonly FoundObject[],
   { topic, after, allowMissing }: { topic: string; after: number; allowMissing: boolean },
 ): Promise<Imported> {
@@ -131,7 +131,7 @@ async function copyObjects(
     (await client.listCursors(prefix)).map(({ name, offset }) => [name, offset]),
   );
   const result: Imported = { topic, appended: 0, skipped: 0, missing: [] };
-  const progress = new Progress("importing", [...partitions.values()].flat().length);
+  const progress = new ProgressBar("importing", [...partitions.values()].flat().length);
   let done = 0;
   const passed = () => progress.update(++done, `${grouped(result.appended)} records`);
   const copying = readEach([...partitions], function* ([partition, blocks]) {

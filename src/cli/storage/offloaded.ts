@@ -12,7 +12,7 @@ import { describeGap } from "../../backup/rewind/losses.ts";
 import { grouped } from "../../core/base/encoding/counts.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { Progress } from "../../terminal/terminal.ts";
+import { ProgressBar } from "../../terminal/terminal.ts";
 
 export interface StoreFlags {
   readonly offloadKeyFile?: string;
@@ -52,13 +52,13 @@ export async function withObjectCheck<Result>(
     );
   if (offloadKeyFile !== undefined) readObjectKeys(offloadKeyFile, KEY_FLAG);
   let store = offloadTo === undefined ? null : await openStore(offloadTo, "--offload-to", flags);
-  let bar = null as Progress | null;
+  let bar = null as ProgressBar | null;
   function* open(address: string) {
     store ??= yield* awaited(openStore(address, "the backup's offload-to", flags));
     return store;
   }
   const progress = (done: number, total: number) => {
-    bar ??= new Progress("checking objects", total);
+    bar ??= new ProgressBar("checking objects", total);
     bar.update(done, `${grouped(done)} of ${grouped(total)}`);
   };
   try {

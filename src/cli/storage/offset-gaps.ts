@@ -5,7 +5,7 @@ import {
   type GapSizes,
   type OffsetGaps,
 } from "../../backup/offline/offset-gaps.ts";
-import type { Gap } from "../../backup/rewind/losses.ts";
+import type { LostOffsets } from "../../backup/rewind/losses.ts";
 import { grouped } from "../../core/base/encoding/counts.ts";
 import type { State } from "../../core/state/state.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -25,7 +25,7 @@ export function parseGapSizes({ offsetGap }: GapFlags): GapSizes {
 }
 
 export interface GapReport {
-  readonly facts: { readonly offsetGaps: readonly Gap[] };
+  readonly facts: { readonly offsetGaps: readonly LostOffsets[] };
   readonly lines: readonly string[];
 }
 
@@ -42,7 +42,7 @@ export function describeGaps({ spans }: OffsetGaps, state: State): GapReport {
   return { facts: { offsetGaps }, lines: [...named, ofDefault] };
 }
 
-function describeNamed(gaps: readonly Gap[]): string[] {
+function describeNamed(gaps: readonly LostOffsets[]): string[] {
   if (gaps.length === 0)
     return ["With --offset-gap 0, new records of every topic may get the offsets of lost ones."];
   const widest = gaps.reduce((most, gap) => Math.max(most, gap.endOffset - gap.startOffset), 0);

@@ -35,7 +35,7 @@ import {
   restoreInto,
   type VerifiedBackup,
 } from "../../backup/restore.ts";
-import { adviseTime, describeLosses, type Losses } from "../../backup/rewind/losses.ts";
+import { adviseTime, describeLosses, type RewindLosses } from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
 import { grouped } from "../../core/base/encoding/counts.ts";
@@ -43,7 +43,7 @@ import { Failure } from "../../core/base/failure.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Identity } from "../../core/log/protocol.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { Progress, printNote, printResult, printWarning } from "../../terminal/terminal.ts";
+import { ProgressBar, printNote, printResult, printWarning } from "../../terminal/terminal.ts";
 import { checkAlone } from "./alone.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 import { backupOf, flagsOfAgent, withConfigFile } from "./config-flags.ts";
@@ -260,14 +260,14 @@ function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
   return { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
 }
 
-export function warnOf(losses: Omit<Losses, "trims">): void {
+export function warnOf(losses: Omit<RewindLosses, "trims">): void {
   for (const lines of describeLosses(losses)) printWarning(lines);
   for (const line of adviseTime(losses)) printNote(line);
 }
 
 export function withProgress(label: string, source: BackupSource): BackupSource {
   async function* files() {
-    const progress = new Progress(label, source.bytes);
+    const progress = new ProgressBar(label, source.bytes);
     const total = source.bytes === null ? "" : ` of ${mebibytes(source.bytes)}`;
     let done = 0;
     try {

@@ -30,7 +30,7 @@ import type { Identity } from "../../core/log/protocol.ts";
 import { describeOffsets, describeSpan, placeSpans } from "../../core/state/placed-spans.ts";
 import { confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { Progress, printNote, printResult } from "../../terminal/terminal.ts";
+import { ProgressBar, printNote, printResult } from "../../terminal/terminal.ts";
 import { withConfigFile } from "./config-flags.ts";
 import { checkRoom, describeInPlace, lockDirectory } from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
@@ -133,7 +133,7 @@ async function showingProgress<Result>(
   work: () => Promise<Result>,
 ): Promise<Result> {
   const total = files.bytes;
-  const progress = new Progress(label, total);
+  const progress = new ProgressBar(label, total);
   let done = 0;
   files.onRead = (bytes) => {
     done = Math.min(total, done + bytes);

@@ -2,7 +2,13 @@
 
 import { PARTITIONS_MAX, validateTopicName } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { type Fault, isKind, KINDS, type Kind, parseFault } from "../../testing/programs/faults.ts";
+import {
+  isKind,
+  KINDS,
+  type PlannedFault,
+  type ProgramFaultKind,
+  parseFault,
+} from "../../testing/programs/faults.ts";
 import type { TestOptions } from "../../testing/programs/options.ts";
 import { type Backend, parseBackend } from "../../testing/proxy/backend-proxy.ts";
 
@@ -99,12 +105,12 @@ function backendsOf(texts: readonly string[]): Backend[] {
   return [...backends.values()];
 }
 
-function faultOf(text: string): Fault {
+function faultOf(text: string): PlannedFault {
   const fault = parseFault(text);
   return typeof fault === "string" ? refuse(`--fault: ${fault}`) : fault;
 }
 
-function kindOf(text: string): Kind {
+function kindOf(text: string): ProgramFaultKind {
   return isKind(text) ? text : refuse(`--kinds: ${text} is none of ${KINDS.join(", ")}`);
 }
 

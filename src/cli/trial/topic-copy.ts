@@ -7,7 +7,7 @@ import type { UnfinishedTopic } from "../../client/unfinished-topic.ts";
 import { grouped } from "../../core/base/encoding/counts.ts";
 import { kafkaBytesMaxOf, MESSAGE_BYTES_MAX } from "../../core/entries/topics.ts";
 import { batchesOf } from "../../mirror/batches.ts";
-import { Progress } from "../../terminal/terminal.ts";
+import { ProgressBar } from "../../terminal/terminal.ts";
 
 /** Old records may break the rules that their topic had last, so these apply during the copy. */
 const KEEP_ALL = {
@@ -56,7 +56,7 @@ export async function fillCopy(
   copy: UnfinishedTopic,
 ): Promise<CopiedTopic> {
   const groups = await placesIn(source, topic.name);
-  const progress = new Progress("copied", null);
+  const progress = new ProgressBar("copied", null);
   let records = 0;
   try {
     for (const partition of topic.partitions.keys()) {

@@ -7,7 +7,7 @@ import { isUnfinished } from "../../core/entries/topics.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { roundedSize } from "../../terminal/notation/topic-settings.ts";
 import { drawTable } from "../../terminal/table.ts";
-import { Progress, printResult } from "../../terminal/terminal.ts";
+import { ProgressBar, printResult } from "../../terminal/terminal.ts";
 import { backupOf, withConfigFile } from "../storage/config-flags.ts";
 import { warnOf } from "../storage/restore.ts";
 import { remindOfLosses, shortfallOf } from "../storage/shortfalls.ts";
@@ -83,7 +83,7 @@ async function readAll(client: CairnClient): Promise<TopicFound[]> {
   const offsetsIn = ({ partitions }: TopicDescription): number =>
     partitions.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0);
   const total = topics.reduce((sum, topic) => sum + offsetsIn(topic), 0);
-  const progress = new Progress("read", total);
+  const progress = new ProgressBar("read", total);
   const all: TopicFound[] = [];
   let done = 0;
   try {

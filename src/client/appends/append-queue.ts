@@ -9,12 +9,12 @@ import type { EncodedRecords } from "./encoded-records.ts";
 import type { Fingerprint } from "./lost-records.ts";
 
 /** The conditions of an append. Appends with a condition are not joined with others. */
-export interface Conditions {
+export interface QueuedConditions {
   readonly expectedEndOffset: number | null;
   readonly fencingToken: string | null;
 }
 
-export const NO_CONDITIONS: Conditions = { expectedEndOffset: null, fencingToken: null };
+export const NO_CONDITIONS: QueuedConditions = { expectedEndOffset: null, fencingToken: null };
 
 function ignore(): void {}
 
@@ -29,7 +29,7 @@ export interface AppendWaiter {
 export class PendingAppend {
   readonly records: EncodedRecords;
   readonly bytes: number;
-  readonly conditions: Conditions;
+  readonly conditions: QueuedConditions;
   readonly madeAt: number;
   readonly deadline: number;
   /** In the queue. */
@@ -42,7 +42,7 @@ export class PendingAppend {
 
   constructor(
     records: EncodedRecords,
-    conditions: Conditions,
+    conditions: QueuedConditions,
     madeAt: number,
     timeoutMs: number,
     waiter: AppendWaiter,
@@ -100,7 +100,7 @@ export class Batch {
     return this.appends.reduce((sum, append) => sum + append.bytes, 0);
   }
 
-  get conditions(): Conditions {
+  get conditions(): QueuedConditions {
     return this.appends[0]?.conditions ?? NO_CONDITIONS;
   }
 

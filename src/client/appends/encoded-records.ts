@@ -7,7 +7,7 @@ import {
   putRecords,
   recordsLength,
 } from "../../api/proto/cairn-append.ts";
-import type { AppendRequest } from "../../api/proto/rpc-messages.ts";
+import type { AppendRpcRequest } from "../../api/proto/rpc-messages.ts";
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 
 /** PERF: from this size on, the copy has spare room for a request's other fields, and is sent without another copy. */
@@ -45,12 +45,12 @@ export class EncodedRecords {
   }
 
   /**
-   * Encodes an AppendRequest with all these records. It may reuse their buffer, and so overwrite an
+   * Encodes an AppendRpcRequest with all these records. It may reuse their buffer, and so overwrite an
    * earlier request.
    */
   static request(
     all: readonly EncodedRecords[],
-    fields: Omit<AppendRequest, "records" | "gzip">,
+    fields: Omit<AppendRpcRequest, "records" | "gzip">,
   ): Buffer {
     const rest = encodeAppendRequest({ records: NO_RECORDS, gzip: null, ...fields });
     const [first] = all;

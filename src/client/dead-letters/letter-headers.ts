@@ -14,7 +14,7 @@ const COPY_HEADER = `${DEAD_HEADER_PREFIX}copy-of`;
 const LONG_FACTS = /^(cause|stack|earlier-.*)$/;
 
 /** What a letter says of itself. */
-export interface Origin {
+export interface LetterOrigin {
   readonly topic: string;
   readonly partition: number;
   readonly partitionId: number | undefined;
@@ -65,7 +65,7 @@ export function earlierOffsetOf(topic: string, letter: TopicRecord): number | nu
 }
 
 /** Returns null unless the headers name a valid topic and partition. */
-export function originOf(letter: LogRecord): Origin | null {
+export function originOf(letter: LogRecord): LetterOrigin | null {
   const headers = headerTexts(letter);
   const [topic, group] = ["topic", "group"].map((fact) => headers[DEAD_HEADER_PREFIX + fact]);
   const [partition, partitionId, offset] = ["partition", "partition-id", "offset"].map((fact) =>
@@ -80,7 +80,7 @@ export function originOf(letter: LogRecord): Origin | null {
  * Hashes the place, key and value of a letter's record. The partition's id cannot replace the key and
  * value: ids repeat across clusters, and older letters have none.
  */
-export function identityOf(letter: TopicRecord, origin: Origin | null): string {
+export function identityOf(letter: TopicRecord, origin: LetterOrigin | null): string {
   const place =
     origin?.offset === undefined
       ? `${letter.partition}/${letter.offset}`

@@ -8,13 +8,13 @@ import { CairnError } from "../errors.ts";
 import type { GroupClient } from "../groups/remote-group.ts";
 import { headerTexts } from "../reads/reader.ts";
 
-export interface Place {
+export interface LetterPlace {
   readonly partition: number;
   readonly offset: number;
 }
 
 /** What was done with a single letter. */
-export type Outcome = "replayed" | "discarded";
+export type LetterOutcome = "replayed" | "discarded";
 
 const OUTCOME_HEADER = "cairn-outcome";
 const TOMBSTONES_MAX = 1000;
@@ -32,7 +32,7 @@ export class LetterProgress {
   readonly #until: { readonly signal?: AbortSignal };
   /** The offset after the letters that a key stands for. */
   readonly #values = new Map<string, number>();
-  readonly #outcomes = new Map<string, Outcome>();
+  readonly #outcomes = new Map<string, LetterOutcome>();
   /** Whether a record has a time of its own. The mirror adds one, and replays do not. */
   #isMirrored = false;
 
@@ -106,7 +106,7 @@ export class LetterProgress {
     return this.#values.get(this.keyOf(partition)) ?? 0;
   }
 
-  isWaiting({ partition, offset }: Place): boolean {
+  isWaiting({ partition, offset }: LetterPlace): boolean {
     return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
   }
 
@@ -114,7 +114,7 @@ export class LetterProgress {
    * Returns the outcome of a letter that was retried or discarded singly. It is known until its key is
    * compacted away.
    */
-  findOutcome({ partition, offset }: Place): Outcome | undefined {
+  findOutcome({ partition, offset }: LetterPlace): LetterOutcome | undefined {
     return this.#outcomes.get(this.keyOf(partition, offset));
   }
 
@@ -122,8 +122,12 @@ export class LetterProgress {
    * The records that settle these letters of one partition, or all up to the last of them. They delete
    * the keys that are obsolete then.
    */
-  changesFor(places: readonly Place[], isSingly: boolean, outcome?: Outcome): RecordInput[] {
-    const last = places.at(-1) as Place;
+  changesFor(
+    places: readonly LetterPlace[],
+    isSingly: boolean,
+    outcome?: LetterOutcome,
+  ): RecordInput[] {
+    const last = places.at(-1) as LetterPlace;
     const { partition } = last;
     const first = isSingly ? this.#firstOf(partition) : last.offset + 1;
     const obsolete = this.#singlesOf(partition).filter((each) => each < first);

@@ -30,8 +30,14 @@ import type { Transaction } from "../transactions/transaction.ts";
 import type { Transactions } from "../transactions/transactions.ts";
 import { creationOf, ownerOf, replayTopicName, retryOf } from "../workers/retry-topics.ts";
 import { updateCount } from "./letter-count.ts";
-import { earlierOffsetOf, identityOf, type Origin, originOf, restored } from "./letter-headers.ts";
-import { LetterProgress, type Place } from "./letter-progress.ts";
+import {
+  earlierOffsetOf,
+  identityOf,
+  type LetterOrigin,
+  originOf,
+  restored,
+} from "./letter-headers.ts";
+import { type LetterPlace, LetterProgress } from "./letter-progress.ts";
 
 /** The options of `replayDeadLetters`. */
 export interface ReplayOptions {
@@ -102,7 +108,7 @@ interface Letter {
   /** What the target gets. */
   readonly copy: RecordInput;
   /** Null if the record does not say where it came from. */
-  readonly origin: Origin | null;
+  readonly origin: LetterOrigin | null;
   /** The target. Null if the record does not say enough to find it. */
   readonly topic: string | null;
   readonly partition: number | undefined;
@@ -501,7 +507,7 @@ export class Replay {
   }
 
   /** Appends the letters and stores that `settled` wait no more. False if another replay was faster. */
-  async #commit(settled: readonly Place[], letters: readonly Letter[]): Promise<boolean> {
+  async #commit(settled: readonly LetterPlace[], letters: readonly Letter[]): Promise<boolean> {
     if (this.#isDry) return true;
     const progress = this.#progress;
     await progress.read();
@@ -563,7 +569,7 @@ export class Replay {
 }
 
 /** Returns the group that has failed, if the letter says enough to become its retry. */
-function failedGroupIn(origin: Origin | null): string | undefined {
+function failedGroupIn(origin: LetterOrigin | null): string | undefined {
   return origin?.offset === undefined || origin.group === "" ? undefined : origin.group;
 }
 
@@ -571,7 +577,7 @@ function failedGroupIn(origin: Origin | null): string | undefined {
 function retryFor(
   { owner, source }: RetryTopic,
   letter: TopicRecord,
-  origin: Origin | null,
+  origin: LetterOrigin | null,
 ): RecordInput | null {
   if (origin?.topic !== source) return null;
   const { partition, partitionId, offset, group } = origin;

@@ -42,7 +42,7 @@ import {
   termsOf,
 } from "./group-consumer.ts";
 import type { GroupHelpers } from "./group-helpers.ts";
-import { GroupMember } from "./group-member.ts";
+import { GroupParticipant } from "./group-member.ts";
 import type { MemberClock } from "./member-ports.ts";
 import {
   type GroupClient,
@@ -205,7 +205,7 @@ export class ConsumerGroup {
     const ended = worker.run();
     const join = (subscribed: readonly string[], instance: string | null) => {
       const own = { ...terms, commitIntervalMs, topics: subscribed, instance };
-      const member = new GroupMember(calls, clock, own);
+      const member = new GroupParticipant(calls, clock, own);
       endAtClose(client, member, ended);
       worker.add(member);
       return member;
@@ -366,7 +366,7 @@ export async function findOffsets(
 /** Ends a worker's member if the client is destroyed before the worker has ended. */
 function endAtClose(
   { closers }: GroupClient,
-  member: GroupMember<LogRecord>,
+  member: GroupParticipant<LogRecord>,
   ended: Promise<void>,
 ): void {
   const close = (error: CairnError) => {

@@ -6,7 +6,7 @@ import { count, maybeCount, maybeText, wrong } from "../arguments.ts";
 import { TIMER_MS_MAX } from "../client-time.ts";
 import { limited } from "../options.ts";
 import type { ReadRecord } from "../reads/reader.ts";
-import { GroupMember } from "./group-member.ts";
+import { GroupParticipant } from "./group-member.ts";
 import { type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
 import { withLost } from "./lost-signal.ts";
 import type { GroupCalls, MemberClock } from "./member-ports.ts";
@@ -130,7 +130,7 @@ export async function* consumeGroup<Raw extends ReadRecord, Item extends { offse
   decoders: Decoders<Raw, Item> = new Map(),
 ): AsyncGenerator<GroupBatch<Raw | Item>, void, undefined> {
   const { recordsMax, ...terms } = termsOf("consume", group, topics, options);
-  const member = new GroupMember(calls, clock, terms);
+  const member = new GroupParticipant(calls, clock, terms);
   try {
     for (;;) {
       const batch = await member.take(recordsMax, options.signal);

@@ -11,7 +11,11 @@ import { within } from "../abort-signals.ts";
 import { type Call, callOf } from "../calls.ts";
 import { updateCount } from "../dead-letters/letter-count.ts";
 import { originOf } from "../dead-letters/letter-headers.ts";
-import { LetterProgress, type Outcome, type Place } from "../dead-letters/letter-progress.ts";
+import {
+  type LetterOutcome,
+  type LetterPlace,
+  LetterProgress,
+} from "../dead-letters/letter-progress.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { emitProcessWarning } from "../process-warning.ts";
 import type { Removal, TopicRecord } from "../topics.ts";
@@ -28,7 +32,7 @@ type Until = { readonly signal?: AbortSignal };
 /** Returns the offset before which a change affects a partition. */
 type EndOf = (partition: number) => number;
 /** Returns the state of a retry or dead letter. "settled" means that it no longer waits, for an unknown reason. */
-export type StateLookup = (place: Place) => "waiting" | "settled" | Outcome;
+export type StateLookup = (place: LetterPlace) => "waiting" | "settled" | LetterOutcome;
 
 interface RemovalPlan {
   readonly effects: readonly string[];

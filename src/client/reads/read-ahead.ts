@@ -14,7 +14,7 @@ export type Polled =
   | { readonly id: number; readonly error: CairnError };
 
 /** The read that something was received for. */
-export interface Origin {
+export interface ReadOrigin {
   readonly id: number;
   /** What the records say is their partition; null for nothing. */
   readonly label: number | null;
@@ -25,7 +25,7 @@ export interface Origin {
 }
 
 interface Item {
-  readonly origin: Origin;
+  readonly origin: ReadOrigin;
   readonly content: ReadBatch[] | CairnError;
   /** The first batch may begin before this offset. */
   readonly from: number;
@@ -54,7 +54,7 @@ export class ReadAhead {
   }
 
   /** No batches: the read has moved on to `from` without records. */
-  push(origin: Origin, content: readonly ReadBatch[] | CairnError, from = 0): void {
+  push(origin: ReadOrigin, content: readonly ReadBatch[] | CairnError, from = 0): void {
     const own = content instanceof Error ? content : content.toReversed();
     this.#items.push({ origin, content: own, from, records: [], response: this.#arriving });
     this.#arriving.items++;
@@ -62,7 +62,7 @@ export class ReadAhead {
   }
 
   /** Returns records, or an error in their place, that were just taken. */
-  putBack(origin: Origin, taken: readonly LogRecord[] | CairnError): void {
+  putBack(origin: ReadOrigin, taken: readonly LogRecord[] | CairnError): void {
     const [content, records] = taken instanceof Error ? [taken, []] : [[], [...taken]];
     this.#items.unshift({ origin, content, from: 0, records, response: { bytes: 0, items: 1 } });
     origin.items++;

@@ -1,6 +1,6 @@
 // The rows of a table: for each key its value, and the place of the record that has set it.
 
-export interface Row {
+export interface LatestValue {
   readonly value: unknown;
   /** Why the key's latest record is invalid. The row then has no value. */
   readonly error?: Error;
@@ -9,10 +9,14 @@ export interface Row {
 }
 
 /** `row` is undefined if the key was deleted, and `previous` if it is new. */
-export type RowListener = (key: unknown, row: Row | undefined, previous: Row | undefined) => void;
+export type RowListener = (
+  key: unknown,
+  row: LatestValue | undefined,
+  previous: LatestValue | undefined,
+) => void;
 
 export class Rows {
-  readonly #byKey = new Map<unknown, Row>();
+  readonly #byKey = new Map<unknown, LatestValue>();
   /** Interns keys that are objects, by their bytes, because a Map compares objects by identity. */
   readonly #objects = new Map<string, unknown>();
   readonly #identify: (key: object) => string;
@@ -24,15 +28,15 @@ export class Rows {
     this.#identify = identify;
   }
 
-  get all(): ReadonlyMap<unknown, Row> {
+  get all(): ReadonlyMap<unknown, LatestValue> {
     return this.#byKey;
   }
 
-  get(key: unknown): Row | undefined {
+  get(key: unknown): LatestValue | undefined {
     return this.#byKey.get(isObject(key) ? this.#objects.get(this.#identify(key)) : key);
   }
 
-  set(given: unknown, row: Row): void {
+  set(given: unknown, row: LatestValue): void {
     const key = isObject(given) ? this.#objects.getOrInsert(this.#identify(given), given) : given;
     const previous = this.changed === null ? undefined : this.#byKey.get(key);
     this.#byKey.set(key, row);

@@ -14,7 +14,7 @@ import type { LogRecord } from "../reads/reader.ts";
 import { inRecordSpan } from "../record-traces.ts";
 import type { CallLock } from "./call-lock.ts";
 import { errorText, isMissingRight } from "./error-texts.ts";
-import { type Failure, HandlerCall } from "./handler-call.ts";
+import { HandlerCall, type HandlerFailure } from "./handler-call.ts";
 import { type CallStart, FailureHistory, type OutageWatch } from "./outage-watch.ts";
 import type { PartitionRunner } from "./partition-runner.ts";
 import type { RetryTopics } from "./retry-topics.ts";
@@ -235,7 +235,7 @@ export class Attempts {
     return "left";
   }
 
-  async #failed(attempt: Attempt, failure: Failure | null): Promise<Result> {
+  async #failed(attempt: Attempt, failure: HandlerFailure | null): Promise<Result> {
     const { policy, retries, outages, status, stop } = this.#parts;
     const { runner, offset, original, counts, call, delivery } = attempt;
     const { batch, place } = runner;

@@ -15,7 +15,7 @@ export interface GatePorts {
   reopened(): void;
 }
 
-export class Gate {
+export class WorkerGate {
   readonly #ports: GatePorts;
   /** A ring with the times at which the last calls began, as many as the rate limit allows. */
   readonly #beganMs: number[] = [];

@@ -5,14 +5,14 @@
 import { channel } from "node:diagnostics_channel";
 import { isThenable } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
-import { claimable, type OffsetCommit, type Outcome } from "../groups/claims.ts";
+import { type ClaimOutcome, claimable, type OffsetCommit } from "../groups/claims.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
 
 /** This channel gets all that handlers throw. The simulator looks there for failed assertions. */
 export const HANDLER_ERRORS = "cairnlog:handler-errors";
 const handlerErrors = channel(HANDLER_ERRORS);
 
-export interface Failure {
+export interface HandlerFailure {
   readonly error: unknown;
 }
 
@@ -31,7 +31,7 @@ export class HandlerCall {
   #isOver = false;
   #transaction: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
   /** Set if the last transaction did not commit. That fails the call, whatever the handler has caught. */
-  #uncommitted: Failure | null = null;
+  #uncommitted: HandlerFailure | null = null;
   #abandon: ((limit: string) => void) | null = null;
 
   constructor(clock: MemberClock, timeoutMs: number, claim: () => OffsetCommit) {
@@ -59,7 +59,7 @@ export class HandlerCall {
   }
 
   /** Returns null if `handle` has succeeded, and so has its last transaction, awaited or not. */
-  async run(handle: () => unknown): Promise<Failure | null> {
+  async run(handle: () => unknown): Promise<HandlerFailure | null> {
     try {
       const result = handle();
       if (isThenable(result)) await this.inTime("the handler", result);
@@ -134,7 +134,7 @@ export class HandlerCall {
     const abort = new AbortController();
     const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     this.#transaction = { abort, ended };
-    const settle = (outcome: Outcome, error?: unknown) => {
+    const settle = (outcome: ClaimOutcome, error?: unknown) => {
       claim.settle(outcome);
       this.#transaction = null;
       this.#uncommitted = outcome === "committed" ? null : { error };

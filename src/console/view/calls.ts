@@ -1,9 +1,9 @@
 // Calls the console's server.
 
-import type { Api } from "./model.ts";
+import type { ConsoleApi } from "./model.ts";
 
-export type Request<Name extends keyof Api> = Parameters<Api[Name]>[0];
-export type Answer<Name extends keyof Api> = Awaited<ReturnType<Api[Name]>>;
+export type ConsoleRequest<Name extends keyof ConsoleApi> = Parameters<ConsoleApi[Name]>[0];
+export type ConsoleAnswer<Name extends keyof ConsoleApi> = Awaited<ReturnType<ConsoleApi[Name]>>;
 
 export const REFRESH_MS = 1000;
 /** How long the browser has to begin saving a download. */
@@ -22,25 +22,28 @@ export function takeToken(): void {
   history.replaceState(null, "", `#${place}`);
 }
 
-export async function call<Name extends Exclude<keyof Api, "download">>(
+export async function call<Name extends Exclude<keyof ConsoleApi, "download">>(
   name: Name,
-  request: Request<Name>,
-): Promise<Answer<Name>> {
+  request: ConsoleRequest<Name>,
+): Promise<ConsoleAnswer<Name>> {
   return (await post(name, request)).json();
 }
 
 /** Makes a change that has no confirmation. The second click of a double click gets the first one's answer. */
 export async function callOnce<Name extends "append" | "createTopic">(
   name: Name,
-  request: Request<Name>,
-): Promise<Answer<Name>> {
+  request: ConsoleRequest<Name>,
+): Promise<ConsoleAnswer<Name>> {
   const key = JSON.stringify([name, request]);
   if (last?.key !== key || performance.now() > last.untilMs)
     last = { key, answer: await call(name, request), untilMs: performance.now() + DOUBLE_CLICK_MS };
-  return last.answer as Answer<Name>;
+  return last.answer as ConsoleAnswer<Name>;
 }
 
-export async function download(fileName: string, request: Request<"download">): Promise<void> {
+export async function download(
+  fileName: string,
+  request: ConsoleRequest<"download">,
+): Promise<void> {
   const response = await post("download", request);
   const blob = await response.blob().catch(() => {
     throw new Error("The download failed. Perhaps one of the records was deleted meanwhile.");
@@ -50,7 +53,7 @@ export async function download(fileName: string, request: Request<"download">): 
   setTimeout(() => URL.revokeObjectURL(href), SAVE_MS);
 }
 
-async function post(name: keyof Api, request: object): Promise<Response> {
+async function post(name: keyof ConsoleApi, request: object): Promise<Response> {
   const offered = localStorage.getItem("offered");
   const headers = { authorization: `Bearer ${offered ?? localStorage.getItem("token")}` };
   const body = JSON.stringify(request);

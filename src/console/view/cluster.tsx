@@ -11,8 +11,8 @@ import { usePolled } from "./polling.tsx";
 import { Text } from "./text.tsx";
 import { Transactions } from "./transactions.tsx";
 import {
-  type Fields,
   Form,
+  type FormFields,
   Link,
   Name,
   numberOf,
@@ -99,7 +99,7 @@ function Findings({ findings }: Pick<ClusterDetails, "findings">): VNode {
 function Topics(): VNode {
   const [search, setSearch] = useState("");
   const [topics, notice] = usePolled("topics", { search });
-  const create = async (field: Fields): Promise<string> => {
+  const create = async (field: FormFields): Promise<string> => {
     await callOnce("createTopic", {
       name: field("name"),
       partitions: numberOf(field("partitions")),

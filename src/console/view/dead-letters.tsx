@@ -6,7 +6,7 @@ import { call } from "./calls.ts";
 import type { KnownLetter, Replayed } from "./model.ts";
 import { usePolled } from "./polling.tsx";
 import { ask, asWarnings } from "./text.tsx";
-import { Action, counted, type Fields, Form, Link, numberOf, Table } from "./widgets.tsx";
+import { Action, counted, Form, type FormFields, Link, numberOf, Table } from "./widgets.tsx";
 
 export function WaitingLetters(): VNode | null {
   const [letters, notice] = usePolled("deadLetters", {});
@@ -63,7 +63,7 @@ export function LetterActions({
 
 /** A dry run first shows what would happen. */
 export function Replay({ topic }: { topic: string }): VNode {
-  const replay = async (field: Fields): Promise<string> => {
+  const replay = async (field: FormFields): Promise<string> => {
     const request = {
       topic,
       to: field("to").trim(),

@@ -7,7 +7,7 @@ import { requireTime, timeText } from "./links.ts";
 import { Plot } from "./plot.tsx";
 import { usePolled } from "./polling.tsx";
 import { ask, asWarnings } from "./text.tsx";
-import { Action, type Fields, Form, Link, Name, numberOf, Offset, Table } from "./widgets.tsx";
+import { Action, Form, type FormFields, Link, Name, numberOf, Offset, Table } from "./widgets.tsx";
 
 export function Group({ name }: { name: string }): VNode {
   const [group, notice] = usePolled("group", { name });
@@ -75,7 +75,7 @@ export function Group({ name }: { name: string }): VNode {
 }
 
 function Reset({ name, topics }: { name: string; topics: readonly string[] }): VNode {
-  const reset = async (field: Fields): Promise<string> => {
+  const reset = async (field: FormFields): Promise<string> => {
     const [topic, partition] = [field("topic"), numberOf(field("partition"))];
     const typed = field("to").trim();
     const isPlain = /^(begin|end|earliest|latest|\d+)$/.test(typed);

@@ -5,7 +5,7 @@ import type { RecordPlace, RecordQuery } from "./model.ts";
 
 export type Screen = "topics" | "groups";
 
-export interface Route {
+export interface ScreenRoute {
   readonly screen: string;
   /** Empty for the cluster's screen. */
   readonly name: string;
@@ -16,7 +16,7 @@ const AGO_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const TIME =
   /^(?=.)(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?)?$/;
 
-export function routeOf(hash: string): Route {
+export function routeOf(hash: string): ScreenRoute {
   const [, screen = "", name = "", query] = /^#\/(topics|groups)\/([^?]*)(.*)/.exec(hash) ?? [];
   const fields = [...new URLSearchParams(query)].filter(([, value]) => value !== "");
   return { screen, name: decoded(name), query: Object.fromEntries(fields) };

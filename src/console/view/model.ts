@@ -46,7 +46,7 @@ export interface ClusterDetails {
   readonly limits: readonly LimitRow[] | null;
 }
 
-export interface TopicRow {
+export interface TopicOverview {
   readonly name: string;
   readonly partitions: number;
   /** Both count offsets, and are labelled so. `cairn top --json` has these names. */
@@ -56,7 +56,7 @@ export interface TopicRow {
   readonly isUnfinished?: boolean;
 }
 
-export interface SizedTopicRow extends TopicRow {
+export interface SizedTopicRow extends TopicOverview {
   /** On the leader's disk; null if it is not known. */
   readonly sizeBytes: number | null;
   /** The size of the same records before packing. */
@@ -212,7 +212,7 @@ export interface RecordPage {
   readonly note: string;
 }
 
-export interface NewRecord {
+export interface EnteredRecord {
   readonly topic: string;
   /** Default: the key decides. */
   readonly partition?: number | undefined;
@@ -236,7 +236,7 @@ export interface GroupReset {
   readonly to: string;
 }
 
-export interface Replay {
+export interface ReplayRequest {
   readonly topic: string;
   /** The target topic. Empty: the groups that failed, or with `allGroups` the letters' source topics. */
   readonly to: string;
@@ -274,21 +274,21 @@ export interface KnownLetter extends RecordPlace {
 /** The state of a dead letter or a retry. "settled" means that it no longer waits, for an unknown reason. */
 export type LetterState = "waiting" | "settled" | "replayed" | "discarded";
 
-export interface Download {
+export interface DownloadRequest {
   readonly topic: string;
   readonly records: readonly RecordPlace[];
   /** The exact bytes of the value, or a line for each record as `cairn consume --json` prints it. */
   readonly format: "value" | "json";
 }
 
-export interface Api {
+export interface ConsoleApi {
   cluster(request: object): Promise<ClusterDetails>;
   throughput(request: object): Promise<Series>;
   topics(request: { search: string }): Promise<Listing<SizedTopicRow>>;
   topic(request: { name: string }): Promise<TopicDetails>;
   records(request: RecordQuery & { topic: string }): Promise<RecordPage>;
   record(request: RecordPlace & { topic: string }): Promise<RecordDetails>;
-  download(request: Download): Promise<AsyncIterable<Uint8Array | string>>;
+  download(request: DownloadRequest): Promise<AsyncIterable<Uint8Array | string>>;
   groups(request: { search: string }): Promise<Listing<GroupRow>>;
   group(request: { name: string }): Promise<GroupDetails>;
   /** With `topic`, only those that hold it back. */
@@ -307,11 +307,11 @@ export interface Api {
     request: KnownTopic & { changes: Partial<SettingTexts> },
   ): Promise<readonly string[]>;
   deleteTopic(request: KnownTopic): Promise<void>;
-  append(request: NewRecord): Promise<RecordPlace>;
-  planReplay(request: Replay): Promise<ReplayPlan>;
+  append(request: EnteredRecord): Promise<RecordPlace>;
+  planReplay(request: ReplayRequest): Promise<ReplayPlan>;
   /** `allowTopics` are the targets that the operator has confirmed. */
   replay(
-    request: Replay & Pick<ReplayPlan, "id" | "before"> & { allowTopics: readonly string[] },
+    request: ReplayRequest & Pick<ReplayPlan, "id" | "before"> & { allowTopics: readonly string[] },
   ): Promise<Replayed>;
   /** The topics in which dead letters wait. */
   deadLetters(request: object): Promise<Listing<LettersRow>>;

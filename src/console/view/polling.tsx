@@ -3,9 +3,9 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-import { type Answer, call, pause, REFRESH_MS, type Request } from "./calls.ts";
+import { type ConsoleAnswer, type ConsoleRequest, call, pause, REFRESH_MS } from "./calls.ts";
 import { clockText } from "./links.ts";
-import type { Api } from "./model.ts";
+import type { ConsoleApi } from "./model.ts";
 import { Problem } from "./widgets.tsx";
 
 /** An answer is old if no other has followed it for so long. */
@@ -22,11 +22,11 @@ interface Polled<Value> {
  * The latest answer, and a notice if the latest call has failed or the answer is old. The style sheet
  * greys the figures that stand after that notice.
  */
-export function usePolled<Name extends Exclude<keyof Api, "download">>(
+export function usePolled<Name extends Exclude<keyof ConsoleApi, "download">>(
   name: Name,
-  request: Request<Name>,
-): [Answer<Name> | null, VNode] {
-  const [{ answer, at, problem, isOld }, setState] = useState<Polled<Answer<Name>>>({
+  request: ConsoleRequest<Name>,
+): [ConsoleAnswer<Name> | null, VNode] {
+  const [{ answer, at, problem, isOld }, setState] = useState<Polled<ConsoleAnswer<Name>>>({
     answer: null,
     at: null,
     problem: "",

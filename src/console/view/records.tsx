@@ -10,7 +10,7 @@ import type { RecordPage, RecordQuery, RecordRow, TopicDetails } from "./model.t
 import { usePolled } from "./polling.tsx";
 import { Row } from "./record.tsx";
 import { type Feed, isFollowing, useFeed } from "./record-feed.ts";
-import { Action, Button, counted, type Fields, Form, Problem, Search } from "./widgets.tsx";
+import { Action, Button, counted, Form, type FormFields, Problem, Search } from "./widgets.tsx";
 
 interface Props {
   readonly topic: string;
@@ -133,7 +133,7 @@ function Controls({ topic, partitions, query }: Props): VNode {
   const go = (place: RecordQuery): void => {
     location.hash = linkTo("topics", topic, { partition, ...place, search });
   };
-  const goToText = async (field: Fields): Promise<string> => {
+  const goToText = async (field: FormFields): Promise<string> => {
     const text = field("place").trim();
     if (/^\d+$/.test(text)) go({ offset: text });
     else if (text === "begin") go({ from: text });

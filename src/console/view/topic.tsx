@@ -11,7 +11,7 @@ import { Records } from "./records.tsx";
 import { Settings } from "./settings.tsx";
 import { ask } from "./text.tsx";
 import { Transactions } from "./transactions.tsx";
-import { type Fields, Form, numberOf, Offset, Size, Table } from "./widgets.tsx";
+import { Form, type FormFields, numberOf, Offset, Size, Table } from "./widgets.tsx";
 
 export function Topic({ name, query }: { name: string; query: RecordQuery }): VNode {
   const [topic, notice] = usePolled("topic", { name });
@@ -67,7 +67,7 @@ function Append({ topic: { name, partitions, settings } }: { topic: TopicDetails
   const [headerCount, setHeaderCount] = useState(0);
   const [isNull, setNull] = useState(false);
   const slots = Array.from({ length: headerCount }, (_, nth) => nth + 1);
-  const append = async (field: Fields): Promise<ComponentChildren> => {
+  const append = async (field: FormFields): Promise<ComponentChildren> => {
     const [key, partition] = [field("key"), numberOf(field("partition"))];
     const headers = slots
       .map((nth) => ({ name: field(`name${nth}`), value: field(`value${nth}`) }))

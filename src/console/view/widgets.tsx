@@ -192,12 +192,12 @@ export function Action({
 }
 
 /** The text of a form's field; empty if it has none. */
-export type Fields = (name: string) => string;
+export type FormFields = (name: string) => string;
 
 interface FormProps {
   readonly action: string;
   readonly children: ComponentChildren;
-  submit(field: Fields): ReturnType<Work>;
+  submit(field: FormFields): ReturnType<Work>;
 }
 
 export function Form({ action, children, submit }: FormProps): VNode {

@@ -2,7 +2,7 @@
 
 import type { Coordinates } from "./coordinates.ts";
 import type { LocalMember } from "./local-member.ts";
-import type { Outbox } from "./outbox.ts";
+import type { GossipOutbox } from "./outbox.ts";
 import type { GossipOptions, GossipProfile } from "./protocol.ts";
 import type { Awareness } from "./swim/awareness.ts";
 import type { Roster } from "./swim/roster.ts";
@@ -14,7 +14,7 @@ export interface BasicParts {
   readonly self: LocalMember;
   readonly roster: Roster;
   readonly rumors: Rumors;
-  readonly outbox: Outbox;
+  readonly outbox: GossipOutbox;
   readonly awareness: Awareness;
   readonly coordinates: Coordinates;
 }

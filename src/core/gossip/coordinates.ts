@@ -7,7 +7,7 @@ import type { Prng } from "../base/prng.ts";
 import { type Coordinate, decodeCoordinate, encodeCoordinate } from "./codec/coordinate.ts";
 import type { LocalMember } from "./local-member.ts";
 import type { DropReason } from "./protocol.ts";
-import type { Member, Roster } from "./swim/roster.ts";
+import type { Roster, SwimMember } from "./swim/roster.ts";
 import { filtered, ROUND_TRIP_MAX, roundTripBetween, Vivaldi } from "./vivaldi.ts";
 
 export class Coordinates {
@@ -37,7 +37,7 @@ export class Coordinates {
    * `member` answered our ping directly, after `roundTrip`. Returns a reason when no correct member
    * sends this coordinate. Sending none is allowed.
    */
-  observe(member: Member, roundTrip: Micros, payload: FrozenBytes): DropReason | null {
+  observe(member: SwimMember, roundTrip: Micros, payload: FrozenBytes): DropReason | null {
     if (!this.#isOn || payload.length === 0) return null;
     const received = decodeCoordinate(payload);
     if (received === null) return "bad-coordinate";

@@ -14,7 +14,7 @@ import type { DropReason, GossipRequestId } from "./protocol.ts";
 import { type Stream, Streams } from "./streams.ts";
 import { claimOf } from "./swim/claims.ts";
 import type { StreamPing } from "./swim/prober.ts";
-import type { Member } from "./swim/roster.ts";
+import type { SwimMember } from "./swim/roster.ts";
 
 interface JoinRequest {
   readonly replay: boolean;
@@ -63,7 +63,7 @@ export class Exchanges {
     this.#maybeDialToJoin(now, address, null);
   }
 
-  sync(now: Instant, { announcement }: Member): void {
+  sync(now: Instant, { announcement }: SwimMember): void {
     const { streamTimeout } = this.#parts.profile;
     this.#streams.maybeDial(now, announcement.address, { kind: "sync" }, streamTimeout);
   }
@@ -267,7 +267,7 @@ export class Exchanges {
   }
 }
 
-function recordOf({ node, standing, announcement }: Member): NodeRecord {
+function recordOf({ node, standing, announcement }: SwimMember): NodeRecord {
   const { address, meta, versions } = announcement;
   return { node, address, meta, versions, ...standing };
 }

@@ -30,7 +30,7 @@ import { NameConflicts } from "./name-conflicts.ts";
 import { createParts, type GossipParts } from "./parts.ts";
 import type {
   DropReason,
-  GossipEvent,
+  GossipInput,
   GossipMember,
   GossipOptions,
   GossipOutput,
@@ -41,14 +41,14 @@ import { toGossipMember } from "./serf-members.ts";
 import { AntiEntropy } from "./swim/anti-entropy.ts";
 import { Responder } from "./swim/responder.ts";
 
-type Request = Extract<GossipEvent, { requestId: unknown }>;
+type Request = Extract<GossipInput, { requestId: unknown }>;
 
 /**
  * One member of a cluster. The host passes events, performs every output, and calls again at
  * `deadline`. Throws InvariantViolation for a bug of its own or of its host, never because of a
  * message.
  */
-export class Gossip implements Machine<GossipEvent, GossipOutput> {
+export class Gossip implements Machine<GossipInput, GossipOutput> {
   readonly #parts: GossipParts;
   readonly #responder: Responder;
   readonly #exchanges: Exchanges;
@@ -93,7 +93,7 @@ export class Gossip implements Machine<GossipEvent, GossipOutput> {
     return this.#parts.self.incarnation;
   }
 
-  step(now: Instant, event: GossipEvent): void {
+  step(now: Instant, event: GossipInput): void {
     assert(!this.#isStepping, "a step ends before the next begins");
     assert(now >= this.#now, "time never goes back", now, this.#now);
     this.#isStepping = true;
@@ -154,7 +154,7 @@ export class Gossip implements Machine<GossipEvent, GossipOutput> {
     return members.sort((a, b) => (a.node < b.node ? -1 : 1));
   }
 
-  #dispatch(event: GossipEvent): void {
+  #dispatch(event: GossipInput): void {
     switch (event.kind) {
       case "deadline":
         if (this.#departure.state !== "left") this.#timePassed();
@@ -204,7 +204,7 @@ export class Gossip implements Machine<GossipEvent, GossipOutput> {
     this.#parts.disseminator.timePassed(now);
   }
 
-  #receivePacket({ from, bytes }: Extract<GossipEvent, { kind: "packet" }>): void {
+  #receivePacket({ from, bytes }: Extract<GossipInput, { kind: "packet" }>): void {
     const { parts, drops } = readPacket(bytes);
     for (const reason of drops) this.#drop(from, reason);
     const budget = new ReplyBudget(bytes.length);
@@ -295,7 +295,7 @@ export class Gossip implements Machine<GossipEvent, GossipOutput> {
     }
   }
 
-  #streamOpened(event: Extract<GossipEvent, { kind: "stream-opened" }>): void {
+  #streamOpened(event: Extract<GossipInput, { kind: "stream-opened" }>): void {
     const { streamId, peer, dialed } = event;
     if (this.#departure.state !== "left") {
       this.#exchanges.opened(this.#now, streamId, peer, dialed);

@@ -179,7 +179,7 @@ export interface EventSlot {
   readonly events: readonly { readonly name: string; readonly payload: FrozenBytes }[];
 }
 
-export interface UserEvent {
+export interface UserEventMessage {
   readonly kind: "user-event";
   readonly time: LamportTime;
   readonly name: string;
@@ -227,14 +227,14 @@ export interface QueryResponse {
 }
 
 /** Asks the receiver to forward a Serf message. */
-export interface Relay {
+export interface RelayMessage {
   readonly kind: "relay";
   readonly to: Address;
   /** IPv6 zone; otherwise empty. */
   readonly zone: string;
   readonly node: NodeId | null;
-  readonly message: Exclude<SerfMessage, Relay>;
+  readonly message: Exclude<SerfMessage, RelayMessage>;
 }
 
 export type SerfMessage =
-  LeaveIntent | JoinIntent | SerfState | UserEvent | Query | QueryResponse | Relay;
+  LeaveIntent | JoinIntent | SerfState | UserEventMessage | Query | QueryResponse | RelayMessage;

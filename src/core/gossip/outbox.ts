@@ -6,11 +6,17 @@ import type { Instant, StreamId } from "../base/ids.ts";
 import type { Notice } from "../base/notice.ts";
 import { sealPacket } from "./codec/packet-codec.ts";
 import { DropLog } from "./drops.ts";
-import type { Delivery, DropReason, GossipAnswer, GossipOutput, MemberEvent } from "./protocol.ts";
+import type {
+  DropReason,
+  GossipAnswer,
+  GossipDelivery,
+  GossipOutput,
+  MemberEvent,
+} from "./protocol.ts";
 
 type Collected = { readonly [Kind in keyof GossipOutput]: GossipOutput[Kind][number][] };
 
-export class Outbox {
+export class GossipOutbox {
   readonly #compress: boolean;
   readonly #drops = new DropLog();
   #output = emptyOutput();
@@ -47,7 +53,7 @@ export class Outbox {
     this.#output.memberEvents.push(event);
   }
 
-  deliver(delivery: Delivery): void {
+  deliver(delivery: GossipDelivery): void {
     this.#output.deliveries.push(delivery);
   }
 

@@ -6,7 +6,7 @@ import type { BasicParts } from "./basic-parts.ts";
 import { Coordinates } from "./coordinates.ts";
 import { LocalMember } from "./local-member.ts";
 import { Messaging } from "./messaging/messaging.ts";
-import { Outbox } from "./outbox.ts";
+import { GossipOutbox } from "./outbox.ts";
 import type { GossipOptions } from "./protocol.ts";
 import { SerfMembers } from "./serf-members.ts";
 import { Awareness } from "./swim/awareness.ts";
@@ -38,7 +38,7 @@ export function createParts(options: GossipOptions, now: Instant): GossipParts {
     self,
     roster,
     rumors: new Rumors(options.rumorsMax, profile.retransmitMult, roster),
-    outbox: new Outbox(options.compress),
+    outbox: new GossipOutbox(options.compress),
     awareness: new Awareness(profile.awarenessMax),
     sequence: new Sequence(),
     coordinates: new Coordinates(options.coordinates, self, roster, prng),

@@ -20,7 +20,7 @@ export type QueryId = Brand<number, "QueryId">;
 /** At most META_BYTES_MAX bytes when encoded. */
 export type Tags = ReadonlyMap<string, string>;
 
-export type GossipEvent =
+export type GossipInput =
   | { readonly kind: "deadline" }
   /** One datagram. Its source address may be forged. */
   | { readonly kind: "packet"; readonly from: Address; readonly bytes: FrozenBytes }
@@ -103,7 +103,7 @@ export interface Question {
  */
 export interface GossipOutput {
   readonly packets: readonly OutgoingPacket[];
-  readonly dials: readonly Dial[];
+  readonly dials: readonly StreamDial[];
   readonly streamWrites: readonly StreamWrite[];
   /**
    * Closes the stream after its pending writes, or cancels the dial; no `stream-closed` follows.
@@ -111,7 +111,7 @@ export interface GossipOutput {
   readonly streamCloses: readonly StreamClose[];
   readonly memberEvents: readonly MemberEvent[];
   readonly answers: readonly GossipAnswer[];
-  readonly deliveries: readonly Delivery[];
+  readonly deliveries: readonly GossipDelivery[];
   readonly notices: readonly Notice[];
 }
 
@@ -121,7 +121,7 @@ export interface OutgoingPacket {
 }
 
 /** Answered by stream-opened or stream-closed. */
-export interface Dial {
+export interface StreamDial {
   readonly streamId: StreamId;
   readonly to: Address;
 }
@@ -144,7 +144,7 @@ export interface MemberEvent {
 }
 
 /** User events and queries for the host, in the order in which they were received. */
-export type Delivery =
+export type GossipDelivery =
   | {
       readonly kind: "user-event";
       readonly time: LamportTime;

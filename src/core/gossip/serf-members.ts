@@ -11,7 +11,7 @@ import { LamportClock } from "./lamport.ts";
 import type { JoinIntent, LamportTime, LeaveIntent, SerfState } from "./messages.ts";
 import type { Messaging } from "./messaging/messaging.ts";
 import type { DropReason, GossipMember, MemberEvent, MemberStatus } from "./protocol.ts";
-import type { LastIntent, Member } from "./swim/roster.ts";
+import type { LastIntent, SwimMember } from "./swim/roster.ts";
 
 /** Intents kept for unknown members; beyond this, the oldest is dropped. */
 export const EARLY_INTENTS_MAX = 1024;
@@ -56,7 +56,7 @@ export class SerfMembers {
   // Changes of memberlist's state.
 
   /** A new member, or one that came back. */
-  joined(member: Member, isNew: boolean): void {
+  joined(member: SwimMember, isNew: boolean): void {
     member.status = "alive";
     this.#parts.roster.setPruneAt(member, null);
     const early = isNew ? this.#early.get(member.node) : undefined;
@@ -72,7 +72,7 @@ export class SerfMembers {
    * A member departed. It has left if it announced that, by an intent or by its own dead claim;
    * otherwise it has failed. Its own claim may arrive after another member declared it dead.
    */
-  departed(member: Member): void {
+  departed(member: SwimMember): void {
     const hasLeft = member.status === "leaving" || member.state === "left";
     const status: MemberStatus = hasLeft ? "left" : "failed";
     if (member.status === status) return;
@@ -80,7 +80,7 @@ export class SerfMembers {
     this.#report(hasLeft ? "leave" : "fail", member);
   }
 
-  updated(member: Member): void {
+  updated(member: SwimMember): void {
     this.#report("update", member);
   }
 
@@ -109,7 +109,7 @@ export class SerfMembers {
   }
 
   /** Declares that `member` has left; it refutes this if it is alive. */
-  forceLeave(now: Instant, member: Member, prune: boolean): void {
+  forceLeave(now: Instant, member: SwimMember, prune: boolean): void {
     const intent = this.#announce("leave-intent", member.node, prune);
     this.#settle(now, member, intent);
   }
@@ -182,7 +182,7 @@ export class SerfMembers {
   }
 
   /** When a departed member is removed from the table. */
-  #erasedAt({ changedAt, status }: Member): Instant {
+  #erasedAt({ changedAt, status }: SwimMember): Instant {
     const { reconnectTimeout, tombstoneTimeout } = this.#parts.profile;
     return after(changedAt, status === "failed" ? reconnectTimeout : tombstoneTimeout);
   }
@@ -192,18 +192,18 @@ export class SerfMembers {
   }
 
   /** Keeps the intent for a while, so that an older rumor does not bring the member back. */
-  #prune(now: Instant, member: Member): void {
+  #prune(now: Instant, member: SwimMember): void {
     const { node, lastIntent } = member;
     this.#remember(now, { kind: "leave-intent", node, time: lastIntent.time, prune: true });
     this.#erase(member);
   }
 
   /** Erases the member without keeping anything. */
-  forget(member: Member): void {
+  forget(member: SwimMember): void {
     this.#erase(member);
   }
 
-  #erase(member: Member): void {
+  #erase(member: SwimMember): void {
     this.#parts.roster.erase(member);
     this.#report("reap", member);
   }
@@ -237,7 +237,7 @@ export class SerfMembers {
     this.#settle(now, member, intent);
   }
 
-  #settle(now: Instant, member: Member, intent: Intent): void {
+  #settle(now: Instant, member: SwimMember, intent: Intent): void {
     member.lastIntent = { kind: intent.kind, time: intent.time };
     if (intent.kind === "join-intent") {
       if (member.status === "leaving") member.status = "alive";
@@ -276,7 +276,7 @@ export class SerfMembers {
     return witness(events, eventTime) && witness(queries, queryTime) && isCredible;
   }
 
-  #report(kind: MemberEvent["kind"], member: Member): void {
+  #report(kind: MemberEvent["kind"], member: SwimMember): void {
     this.#parts.outbox.memberChanged({ kind, member: toGossipMember(member) });
   }
 
@@ -286,7 +286,7 @@ export class SerfMembers {
 }
 
 /** A member as operators see it; a new object each time. */
-export function toGossipMember(member: Member): GossipMember {
+export function toGossipMember(member: SwimMember): GossipMember {
   const { node, status, announcement, standing } = member;
   const { address, meta, versions } = announcement;
   const { incarnation } = standing;

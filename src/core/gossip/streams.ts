@@ -5,7 +5,7 @@ import { assertAtMost } from "../base/assert.ts";
 import { after, earliest, type Instant, type Micros, type StreamId } from "../base/ids.ts";
 import { StreamReader } from "./codec/stream-codec.ts";
 import type { Ping } from "./messages.ts";
-import type { Outbox } from "./outbox.ts";
+import type { GossipOutbox } from "./outbox.ts";
 import type { GossipRequestId } from "./protocol.ts";
 
 export type Purpose =
@@ -27,13 +27,13 @@ export interface Stream {
 }
 
 export class Streams {
-  readonly #outbox: Outbox;
+  readonly #outbox: GossipOutbox;
   readonly #countMax: number;
   readonly #open = new Map<StreamId, Stream>();
   #accepted = 0;
   #ids = -1;
 
-  constructor(countMax: number, outbox: Outbox) {
+  constructor(countMax: number, outbox: GossipOutbox) {
     this.#countMax = countMax;
     this.#outbox = outbox;
   }

@@ -166,7 +166,7 @@ export type GroupAnswer =
   | { readonly kind: "refused"; readonly fault: Fault };
 
 /** A group with members, for `cairn groups describe` and Kafka's DescribeGroups. */
-export interface GroupDescription {
+export interface DescribedGroup {
   readonly generation: number;
   /**
    * "stable": each partition is with its owner. "moving": members have to give up partitions, or to

@@ -15,8 +15,8 @@ import {
 } from "../entries/groups.ts";
 import { Deadlines } from "./deadlines.ts";
 import {
+  type DescribedGroup,
   type GroupAnswer,
-  type GroupDescription,
   type GroupRequest,
   isJoin,
 } from "./group-requests.ts";
@@ -91,7 +91,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
   }
 
   /** Null if the group has no members, or another node leads. */
-  describe(group: string): GroupDescription | null {
+  describe(group: string): DescribedGroup | null {
     const last = this.#inherited.get(group);
     if (last !== undefined && this.#host !== null)
       return createGroup(0 as Instant, group, this.#host, last).describe();

@@ -4,7 +4,7 @@
 import { type Fault, limitReached } from "../base/faults.ts";
 import type { Instant, RequestId } from "../base/ids.ts";
 import type { Generation } from "../entries/groups.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "./group-requests.ts";
+import type { DescribedGroup, GroupAnswer, GroupRequest } from "./group-requests.ts";
 import type { GroupLog, GroupOptions } from "./protocol.ts";
 
 export interface GroupHost {
@@ -34,7 +34,7 @@ export interface LedGroup {
   deadlineCame(now: Instant): void;
   /** Whether this is a member. If so, it counts as alive from `now` on. */
   touch(now: Instant, member: string): boolean;
-  describe(): GroupDescription;
+  describe(): DescribedGroup;
   /** Requests that wait for an answer. */
   waiting(): readonly RequestId[];
   checkBounds(): void;

@@ -37,7 +37,7 @@ import type {
   ClassicHeartbeatRequest,
   ClassicJoinRequest,
   ClassicSyncRequest,
-  GroupDescription,
+  DescribedGroup,
   GroupRequest,
   LeaveRequest,
   Timeouts,
@@ -552,7 +552,7 @@ export class MemberAssignedGroup implements LedGroup {
     if (this.#state === "joining") this.#maybeBegin(now);
   }
 
-  describe(): GroupDescription {
+  describe(): DescribedGroup {
     return {
       generation: this.#number,
       state: DESCRIBED[this.#state],

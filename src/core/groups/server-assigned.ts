@@ -30,7 +30,7 @@ import { assignPartitions, assignRanges } from "./assignment.ts";
 import type {
   Assigned,
   ConsumerHeartbeatRequest,
-  GroupDescription,
+  DescribedGroup,
   GroupRequest,
   HeartbeatRequest,
   JoinRequest,
@@ -506,7 +506,7 @@ export class ServerAssignedGroup implements LedGroup {
     );
   }
 
-  describe(): GroupDescription {
+  describe(): DescribedGroup {
     const members = [...this.#members.values()];
     const awaited = partitionsByOwner(members, this.#successors ?? new Map());
     return {

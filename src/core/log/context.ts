@@ -22,7 +22,7 @@ export interface FlowContext {
   readonly failed: (error: DiskError) => void;
 }
 
-export interface Lifecycle {
+export interface LogLifecycle {
   /** False once the log is closing, poisoned or refused. */
   readonly isOpen: boolean;
   /** Tells the host that the directory cannot be used any more. */
@@ -38,7 +38,7 @@ export interface Signals {
 }
 
 export interface LogContext extends FlowContext {
-  readonly lifecycle: Lifecycle;
+  readonly lifecycle: LogLifecycle;
   readonly pace: BackgroundPace;
   readonly signals: Signals;
   readonly bounds: Bounds;

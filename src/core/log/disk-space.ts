@@ -8,14 +8,14 @@
 // that an election or a trim waits for may use the reserve, even if it does not grow its file.
 
 import type { LogIndex } from "../base/ids.ts";
-import { DiskError, type Flow, Gate } from "./flow.ts";
+import { DiskError, type Flow, FlowGate } from "./flow.ts";
 import { Reserve } from "./reserve.ts";
 
 export class DiskSpace {
   readonly #reserve: Reserve;
-  readonly #gate = new Gate();
+  readonly #gate = new FlowGate();
   /** Opened when the reserve has shrunk, or an attempt to restore it has ended. */
-  readonly #changed = new Gate();
+  readonly #changed = new FlowGate();
   #isFull = false;
   /** Flows that wait for room. They are only tried again while the disk counts as full. */
   #waiterCount = 0;

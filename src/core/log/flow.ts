@@ -14,13 +14,17 @@ import { takeAll } from "../base/machine.ts";
 
 type Unnumbered<Kind> = Kind extends unknown ? Omit<Kind, "opId"> : never;
 /** A disk operation before it has its id. */
-export type Operation = Unnumbered<DiskOperation>;
+export type FlowOperation = Unnumbered<DiskOperation>;
 type DiskFailure = Extract<DiskResult, { kind: "failed" }>;
 
-export type Flow<Result> = Generator<readonly Operation[] | Gate, Result, readonly DiskResult[]>;
+export type Flow<Result> = Generator<
+  readonly FlowOperation[] | FlowGate,
+  Result,
+  readonly DiskResult[]
+>;
 
 /** Flows wait here until it is opened; each then checks for itself whether it can continue. */
-export class Gate {
+export class FlowGate {
   #waiting: (() => void)[] = [];
 
   open(): void {
@@ -36,7 +40,7 @@ export class Gate {
 
 /** Lets one flow at a time into the section between `lock` and `unlock`. */
 export class Mutex {
-  readonly #gate = new Gate();
+  readonly #gate = new FlowGate();
   #taken = false;
 
   get isTaken(): boolean {
@@ -77,7 +81,7 @@ export class DiskError {
 }
 
 /** The fault that says which operation failed on which file, and why. */
-export function diskFault(operation: Operation, failure: DiskFailure): Fault {
+export function diskFault(operation: FlowOperation, failure: DiskFailure): Fault {
   if (failure.code === "ENOSPC") return { code: "disk-full" };
   const place = "file" in operation ? ` ${operation.file}` : "";
   return {
@@ -91,14 +95,14 @@ export function diskFault(operation: Operation, failure: DiskFailure): Fault {
  * Performs all operations at once and returns when all are done. The first failure ends the flow
  * without waiting for the others; but a full disk is reported only if nothing else failed.
  */
-export function* perform(...operations: readonly Operation[]): Flow<readonly DiskResult[]> {
+export function* perform(...operations: readonly FlowOperation[]): Flow<readonly DiskResult[]> {
   if (operations.length === 0) return [];
   const results = yield operations;
   let full: DiskError | null = null;
   for (let n = 0; n < operations.length; n++) {
     const result = results[n];
     if (result?.kind !== "failed") continue;
-    const operation = operations[n] as Operation;
+    const operation = operations[n] as FlowOperation;
     const error = new DiskError(diskFault(operation, result), isNoRoom(operation, result));
     // A file that could not be created for lack of room cannot be written to either.
     if (error.isFull || (full !== null && result.code === "ENOENT")) full ??= error;
@@ -109,13 +113,13 @@ export function* perform(...operations: readonly Operation[]): Flow<readonly Dis
 }
 
 /** A failed sync may have lost data, whatever its error code is. */
-function isNoRoom({ kind }: Operation, { code }: DiskFailure): boolean {
+function isNoRoom({ kind }: FlowOperation, { code }: DiskFailure): boolean {
   if (code !== "ENOSPC") return false;
   return kind === "create" || kind === "write-at" || kind === "flush-map" || kind === "rename";
 }
 
 /** Performs one operation and returns its result even if it failed. */
-export function* attempt(operation: Operation): Flow<DiskResult> {
+export function* attempt(operation: FlowOperation): Flow<DiskResult> {
   const [result] = yield [operation];
   assert(result !== undefined, "a batch of one has one result");
   return result;
@@ -141,7 +145,7 @@ export function* listFiles(): Flow<Set<string>> {
 
 /** The sizes of these files, all of which exist. */
 export function* sizesOf(...files: readonly string[]): Flow<readonly number[]> {
-  const results = yield* perform(...files.map((file): Operation => ({ kind: "size", file })));
+  const results = yield* perform(...files.map((file): FlowOperation => ({ kind: "size", file })));
   return results.map((result) => {
     assert(result.kind === "sized", "a size is answered with bytes", result.kind);
     return result.bytes;
@@ -221,7 +225,7 @@ export class FlowRunner {
   }
 
   #resume(batch: Batch, results: readonly DiskResult[]): void {
-    let next: IteratorResult<readonly Operation[] | Gate, void>;
+    let next: IteratorResult<readonly FlowOperation[] | FlowGate, void>;
     try {
       next = batch.flow.next(results);
     } catch (thrown) {
@@ -230,11 +234,11 @@ export class FlowRunner {
       return;
     }
     if (next.done === true) return;
-    if (next.value instanceof Gate) next.value.wait(() => this.#resume(batch, []));
+    if (next.value instanceof FlowGate) next.value.wait(() => this.#resume(batch, []));
     else this.#submit(batch, next.value);
   }
 
-  #submit(before: Batch, operations: readonly Operation[]): void {
+  #submit(before: Batch, operations: readonly FlowOperation[]): void {
     assert(operations.length > 0, "a flow never yields an empty batch");
     if (!this.busy) this.#progressAt = this.now;
     const missing = operations.length;
@@ -244,7 +248,7 @@ export class FlowRunner {
     for (let place = 0; place < missing; place++) {
       this.#lastOpId++;
       const opId = this.#lastOpId as OpId;
-      this.#operations.push(numbered(operations[place] as Operation, opId));
+      this.#operations.push(numbered(operations[place] as FlowOperation, opId));
       this.#waiting.set(opId, { batch, place });
     }
   }
@@ -255,7 +259,7 @@ export class FlowRunner {
  * object that is spread first and then extended a hidden class of its own, which takes a
  * microsecond to make, and as much again at each place that reads it.
  */
-function numbered(operation: Operation, opId: OpId): DiskOperation {
+function numbered(operation: FlowOperation, opId: OpId): DiskOperation {
   switch (operation.kind) {
     case "write-at": {
       const { kind, file, position, parts } = operation;

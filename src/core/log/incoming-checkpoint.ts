@@ -14,7 +14,7 @@ import { type LogIndex, NO_INDEX, type Position } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
 import type { Sees } from "./context.ts";
 import { isFull } from "./disk-space.ts";
-import { attempt, type Flow, Mutex, type Operation, perform, readAt, sizesOf } from "./flow.ts";
+import { attempt, type Flow, type FlowOperation, Mutex, perform, readAt, sizesOf } from "./flow.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type CheckpointHeader,
@@ -177,7 +177,7 @@ export class IncomingCheckpoint {
     if (this.#begun !== null) yield* perform(unlink(this.#begun));
     this.#begun = null;
     if (wanted === null) return;
-    const create: Operation = { kind: "create", file: incomingFile(wanted.at.index) };
+    const create: FlowOperation = { kind: "create", file: incomingFile(wanted.at.index) };
     yield* this.#withAllRoom(create);
     this.#begun = wanted;
     yield* perform({ kind: "sync-dir" });
@@ -196,7 +196,7 @@ export class IncomingCheckpoint {
     const parts = isFirst ? [encodeCheckpointHeader(wanted), ...this.#waiting] : this.#waiting;
     const position = (isFirst ? 0 : CHECKPOINT_HEADER_BYTES + start) as Position;
     this.#waiting = [];
-    const write: Operation = { kind: "write-at", file, position, parts };
+    const write: FlowOperation = { kind: "write-at", file, position, parts };
     yield* this.#withAllRoom(write);
     if (this.#wanted !== wanted) return;
     this.#waitingBytes -= length;
@@ -213,7 +213,7 @@ export class IncomingCheckpoint {
    * indexes that are still in memory. A trim frees only segments that a checkpoint covers, so the
    * disk stays full without this checkpoint.
    */
-  *#withAllRoom(operation: Operation): Flow<void> {
+  *#withAllRoom(operation: FlowOperation): Flow<void> {
     const { space, segments, checkpoints } = this.#parts;
     try {
       yield* space.withReserve(() => perform(operation));
@@ -270,7 +270,7 @@ function isSame(a: CheckpointHeader, b: CheckpointHeader): boolean {
   return isOfOnePlace && a.stateCrc === b.stateCrc && a.stateBytes === b.stateBytes;
 }
 
-function unlink({ at }: CheckpointHeader): Operation {
+function unlink({ at }: CheckpointHeader): FlowOperation {
   return { kind: "unlink", file: incomingFile(at.index) };
 }
 

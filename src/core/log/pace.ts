@@ -5,7 +5,7 @@
 import { after, type Instant, type Micros, millis, NEVER } from "../base/ids.ts";
 import type { Entry, EntryHead } from "../entries/entry.ts";
 import { recordsAtMost, unpackedLengthOf } from "../entries/entry-records.ts";
-import { type Flow, Gate } from "./flow.ts";
+import { type Flow, FlowGate } from "./flow.ts";
 
 // Work is counted, not measured, because the log has no clock. A unit takes about a microsecond.
 export const STEP_WORK = 2000;
@@ -56,7 +56,7 @@ export class BackgroundPace implements Pace {
   /** When the resting flows go on. */
   deadline: Instant = NEVER;
   readonly #turn: { readonly now: Instant };
-  readonly #gate = new Gate();
+  readonly #gate = new FlowGate();
   #stepWork: number;
   /** The work since the last rest. Credit makes it negative. */
   #work = 0;

@@ -18,7 +18,7 @@ import type {
 } from "./protocol.ts";
 
 /** The fields of LogOutput with these names. */
-export interface Report {
+export interface LogReport {
   hardStateOf: WriteId | null;
   readonly excess: LogExcess[];
   readonly sizes: LogMeasured[];
@@ -37,7 +37,7 @@ export interface Report {
   closed: boolean;
 }
 
-function emptyReport(): Report {
+function emptyReport(): LogReport {
   return {
     hardStateOf: null,
     excess: [],
@@ -72,16 +72,16 @@ export class Reports {
   /** The results of reads since the last output. */
   readonly reads: LogRead[] = [];
   readonly joinedReads: LogRead<FetchedBatch>[] = [];
-  #next: Report | null = null;
+  #next: LogReport | null = null;
 
   /** The report of the next output, to add to. */
-  get next(): Report {
+  get next(): LogReport {
     this.#next ??= emptyReport();
     return this.#next;
   }
 
   /** Null if there is nothing to report. */
-  take(): Report | null {
+  take(): LogReport | null {
     const taken = this.#next;
     this.#next = null;
     return taken;

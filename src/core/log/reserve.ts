@@ -6,7 +6,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { Position } from "../base/ids.ts";
-import { attempt, DiskError, type Flow, type Operation, perform } from "./flow.ts";
+import { attempt, DiskError, type Flow, type FlowOperation, perform } from "./flow.ts";
 import { RESERVE_FILE as file } from "./format/file-names.ts";
 
 /** The first step releases one of this many parts of the reserve. */
@@ -70,7 +70,7 @@ export class Reserve {
     if (this.#bytes > 0 && (yield* attempt({ kind: "size", file })).kind !== "sized")
       yield* this.#shorten(0);
     const position = this.#bytes as Position;
-    const creation: Operation[] = position === 0 ? [{ kind: "create", file }] : [];
+    const creation: FlowOperation[] = position === 0 ? [{ kind: "create", file }] : [];
     try {
       yield* perform(
         ...creation,

@@ -6,7 +6,7 @@ import { zeros } from "../base/encoding/bytes.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { isSamePoint } from "../entries/entry.ts";
 import { isFull } from "./disk-space.ts";
-import { attempt, type Flow, type Operation, perform, readAt } from "./flow.ts";
+import { attempt, type Flow, type FlowOperation, perform, readAt } from "./flow.ts";
 import { INDEX_SLOT_BYTES } from "./format/index-file.ts";
 import {
   decodeSegmentHeader,
@@ -26,7 +26,11 @@ const START = 0 as Position;
  * the caller's sync-dir. Zeros are written ahead in the store, and in all of the index. `isStart`:
  * a snapshot has replaced the log, which begins with this segment.
  */
-export function createFiles(segment: Segment, options: LogOptions, isStart = false): Operation[] {
+export function createFiles(
+  segment: Segment,
+  options: LogOptions,
+  isStart = false,
+): FlowOperation[] {
   const ahead = Math.min(options.preallocateBytes, options.segmentBytesMax);
   segment.storeFileBytes = SEGMENT_HEADER_BYTES + ahead;
   return [...createStore(segment, options, isStart), ...createIndex(segment, options)];
@@ -39,7 +43,7 @@ export function createBareFile(segment: Segment, options: LogOptions, isStart = 
   return createStore(segment, options, isStart);
 }
 
-function createStore(segment: Segment, options: LogOptions, isStart: boolean): Operation[] {
+function createStore(segment: Segment, options: LogOptions, isStart: boolean): FlowOperation[] {
   const { clusterId, instanceId } = options.identity;
   const header = encodeSegmentHeader({ before: segment.before, clusterId, instanceId, isStart });
   const ahead = zeros(segment.storeFileBytes - SEGMENT_HEADER_BYTES);
@@ -51,13 +55,13 @@ function createStore(segment: Segment, options: LogOptions, isStart: boolean): O
 }
 
 /** Creates the index file, with room for the slots of a whole segment; those in use are written. */
-export function createIndex(segment: Segment, options: LogOptions): Operation[] {
+export function createIndex(segment: Segment, options: LogOptions): FlowOperation[] {
   segment.indexFileBytes = Math.max(options.indexEntriesMax, segment.count) * INDEX_SLOT_BYTES;
   return [{ kind: "create", file: segment.indexName }, ...writeIndex(segment)];
 }
 
 /** Writes the whole index file, every byte of it, because it will be mapped. */
-export function writeIndex(segment: Segment): Operation[] {
+export function writeIndex(segment: Segment): FlowOperation[] {
   const used = segment.index.used.slice();
   const parts = [used, ...zeros(segment.indexFileBytes - used.length)];
   return [
@@ -98,7 +102,7 @@ export function* saveIndexes(segments: readonly Segment[], lastIndex: LogIndex):
   for (const segment of segments) {
     if (segment.hasIndexFile || segment.lastIndex > lastIndex) continue;
     segment.indexFileBytes = Math.max(segment.index.used.length, INDEX_SLOT_BYTES);
-    const creation: Operation = { kind: "create", file: segment.indexName };
+    const creation: FlowOperation = { kind: "create", file: segment.indexName };
     yield* ifRoomForIndex(segment, perform(creation, ...writeIndex(segment)));
     if (!segment.hasIndexFile) return;
   }
@@ -155,7 +159,7 @@ export function* removeUnfinished(segment: Segment, others: readonly string[] = 
   const names = listed?.kind === "listed" ? listed.files : [];
   const ours = [segment.store, segment.indexName, ...others];
   const made = names.filter((file) => ours.includes(file));
-  yield* perform(...made.map((file): Operation => ({ kind: "unlink", file })));
+  yield* perform(...made.map((file): FlowOperation => ({ kind: "unlink", file })));
   yield* perform({ kind: "sync-dir" });
 }
 
@@ -175,10 +179,10 @@ export function* breakSeal(segment: Segment): Flow<void> {
 export function* dropFiles(segment: Segment): Flow<void> {
   const mapped = segment.index.mapped;
   if (mapped) segment.index.moveOut();
-  const unmap: Operation[] = mapped ? [{ kind: "unmap", file: segment.indexName }] : [];
+  const unmap: FlowOperation[] = mapped ? [{ kind: "unmap", file: segment.indexName }] : [];
   const { indexName, hasIndexFile } = segment;
-  const unindex: Operation[] = hasIndexFile ? [{ kind: "unlink", file: indexName }] : [];
-  const unseal: Operation[] = segment.isSealed ? [{ kind: "unlink", file: segment.seal }] : [];
+  const unindex: FlowOperation[] = hasIndexFile ? [{ kind: "unlink", file: indexName }] : [];
+  const unseal: FlowOperation[] = segment.isSealed ? [{ kind: "unlink", file: segment.seal }] : [];
   // The topic file is only a cache and may have been deleted, so this may fail.
   if (segment.hasTopicFile) yield* attempt({ kind: "unlink", file: segment.topicName });
   yield* perform(...unmap, ...unseal, ...unindex, { kind: "unlink", file: segment.store });

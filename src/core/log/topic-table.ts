@@ -6,7 +6,7 @@ import { assert, assertAtMost } from "../base/assert.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../base/ids.ts";
 import type { EntryHead, PartitionSpan } from "../entries/entry.ts";
 import { FRAME_HEADER_BYTES, isEmptied } from "../entries/entry.ts";
-import type { Extent, Page, Row } from "./reads/tables.ts";
+import type { Extent, Row, TablePage } from "./reads/tables.ts";
 
 export interface TopicRow extends Row {
   /** The offset of the entry's first record. Compaction does not change it. */
@@ -20,7 +20,7 @@ const FIELDS = 5;
  * The entries of one partition, ascending. There may be gaps between them, where compaction has
  * removed all records of an entry.
  */
-export class PartitionRows implements Extent, Page<TopicRow> {
+export class PartitionRows implements Extent, TablePage<TopicRow> {
   readonly #numbers: number[] = [];
   readonly first = 0;
   bytes = 0;

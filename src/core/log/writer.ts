@@ -30,7 +30,7 @@ import type { Founding } from "../entries/founding.ts";
 import type { Bounds } from "./bounds.ts";
 import type { Sees } from "./context.ts";
 import { isFull } from "./disk-space.ts";
-import { DiskError, type Flow, type Operation, perform, readAt, sizesOf } from "./flow.ts";
+import { DiskError, type Flow, type FlowOperation, perform, readAt, sizesOf } from "./flow.ts";
 import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS, paddedLength } from "./format/frame.ts";
 import type { HardStateSlot } from "./format/hard-state.ts";
 import { RELATIVE_OFFSET_MAX } from "./format/index-file.ts";
@@ -93,7 +93,7 @@ interface Group {
   /** The writes that this group completes, and how many entries of the first were taken before. */
   readonly done: readonly PendingWrite[];
   readonly takenBefore: number;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly FlowOperation[];
   /** The log position once the group is durable. */
   readonly point: LogPoint;
   /** The last write that is complete once the group is durable. */
@@ -494,7 +494,7 @@ export class LogWriter {
     segment.end = end;
     segment.storeFileBytes = Math.max(segment.storeFileBytes, end);
     const file = segment.store;
-    const operations: Operation[] = [
+    const operations: FlowOperation[] = [
       { kind: "write-at", file, position: start, parts: [marker, ...frames] },
       { kind: "sync", file },
     ];
@@ -562,7 +562,7 @@ export class LogWriter {
   }
 
   /** False if there was no room for zeros ahead: the files exist, and entries may still fit. */
-  *#makeFiles(segment: Segment, old: Segment, sealing: readonly Operation[]): Flow<boolean> {
+  *#makeFiles(segment: Segment, old: Segment, sealing: readonly FlowOperation[]): Flow<boolean> {
     const { options, space } = this.#parts;
     try {
       const preallocateBytes = space.lacksReserve ? 0 : options.preallocateBytes;

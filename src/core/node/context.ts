@@ -5,7 +5,7 @@ import type { Prng } from "../base/prng.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Clocks } from "./clocks.ts";
 import type { Duties } from "./duty.ts";
-import type { Gate } from "./gate.ts";
+import type { ProposalGate } from "./gate.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { OutputDraft } from "./output.ts";
 import type { NodeOptions } from "./protocol.ts";
@@ -19,7 +19,7 @@ export interface NodeContext {
   /** Distinguishes this process from earlier ones with the same directory. */
   readonly start: number;
   readonly replica: Replica;
-  readonly gate: Gate;
+  readonly gate: ProposalGate;
   readonly store: Store;
   readonly clocks: Clocks;
   readonly duties: Duties;

@@ -16,7 +16,7 @@ import type { StoreInbox, StoreResult } from "../ports/object-store.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
-import type { Producer } from "../state/producers.ts";
+import type { ProducerState } from "../state/producers.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
 import type { Surroundings } from "./live.ts";
@@ -25,7 +25,7 @@ import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
 import type { OffloadStatus } from "./offload/status.ts";
 import type { NodeHost, NodePorts } from "./ports.ts";
-import type { Finding, NodeEvent, NodeOptions, NodeOutput } from "./protocol.ts";
+import type { HostFinding, NodeEvent, NodeOptions, NodeOutput } from "./protocol.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
 /** A node on these ports; it does nothing until `start`. */
@@ -90,7 +90,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     return this.#offer(mailClass, { kind: "request", request });
   }
 
-  discovered(finding: Finding): void {
+  discovered(finding: HostFinding): void {
     this.#offer("admin", finding);
   }
 
@@ -119,7 +119,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     return this.#node.partition(place);
   }
 
-  producer(id: number, place: TopicPlace): Producer | undefined {
+  producer(id: number, place: TopicPlace): ProducerState | undefined {
     return this.#node.producer(id, place);
   }
 

@@ -19,7 +19,7 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
-import type { Producer } from "../state/producers.ts";
+import type { ProducerState } from "../state/producers.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
@@ -27,7 +27,7 @@ import type { Surroundings } from "./live.ts";
 import type { MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import type { OffloadStatus } from "./offload/status.ts";
-import type { Finding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";
+import type { HostFinding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
 export interface NodePorts {
@@ -66,14 +66,14 @@ export interface NodeHost {
   /** False if too many such requests wait. The request was then not accepted and gets no answer. */
   offer(request: ClientRequest): boolean;
   /** Passes on what discovery has found. */
-  discovered(finding: Finding): void;
+  discovered(finding: HostFinding): void;
   /** Begins a clean stop; `stopped` is called at its end. */
   stop(): void;
   status(): NodeStatus;
   /** A partition as far as this node knows it to be committed. */
   partition(place: TopicPlace): FoundPartition | Fault;
   /** The last batches of a producer in a partition, committed or not. */
-  producer?(id: number, place: TopicPlace): Producer | undefined;
+  producer?(id: number, place: TopicPlace): ProducerState | undefined;
   /** The highest limit on a message that a topic has of its own. It looks at every topic. */
   largestLimit?(): number;
   /** The users and rules in the log. A snapshot replaces the object. */

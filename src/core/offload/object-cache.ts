@@ -10,10 +10,10 @@ import { ENTRY_OBJECT_BYTES } from "../entries/entry.ts";
 import type { ObjectRow } from "../state/offload-checkpoint.ts";
 import {
   type Block,
+  type BlockRange,
   type BlockRecords,
   bytesOfBlock,
   decodeBlock,
-  type Extent,
 } from "./object-format.ts";
 import type { ObjectLoads } from "./object-loads.ts";
 import { corruptObject, withOffsets } from "./object-reads.ts";
@@ -107,7 +107,7 @@ export class ObjectCache {
   #keep(
     now: Instant,
     object: ObjectRow,
-    extent: Extent,
+    extent: BlockRange,
     bytes: FrozenBytes,
     urgency: Urgency,
   ): void {

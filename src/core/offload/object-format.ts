@@ -178,14 +178,14 @@ export function decodeBlock(
 }
 
 /** Neighbouring blocks that one request reads. */
-export interface Extent {
+export interface BlockRange {
   readonly position: number;
   readonly bytes: number;
   readonly blocks: readonly Block[];
 }
 
 /** Divides blocks into extents of at most `bytesMax`. A larger block is an extent by itself. */
-export function extentsOf(blocks: readonly Block[], bytesMax: number): Extent[] {
+export function extentsOf(blocks: readonly Block[], bytesMax: number): BlockRange[] {
   const extents: { position: number; bytes: number; blocks: Block[] }[] = [];
   for (const block of blocks) {
     const last = extents.at(-1);
@@ -200,7 +200,7 @@ export function extentsOf(blocks: readonly Block[], bytesMax: number): Extent[] 
 }
 
 /** The bytes of a block among those of its extent. */
-export function bytesOfBlock(bytes: FrozenBytes, extent: Extent, block: Block): FrozenBytes {
+export function bytesOfBlock(bytes: FrozenBytes, extent: BlockRange, block: Block): FrozenBytes {
   const at = block.position - extent.position;
   return bytes.subarray(at, at + block.bytes) as FrozenBytes;
 }

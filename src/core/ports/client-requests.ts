@@ -35,7 +35,7 @@ import type {
   TransactionCondition,
   TransactionPhase,
 } from "../entries/transactions.ts";
-import type { GroupAnswer, GroupDescription, GroupRequest } from "../groups/group-requests.ts";
+import type { DescribedGroup, GroupAnswer, GroupRequest } from "../groups/group-requests.ts";
 
 /** What a request means that names no topic. */
 export const DEFAULT_PLACE: TopicPlace = { name: DEFAULT_TOPIC, partition: 0 };
@@ -357,7 +357,7 @@ export type Answer =
       /** The group `next` is unfinished, and its offsets continue with this partition. */
       readonly nextPartition?: PartitionId;
       /** By name: the groups that have members now. */
-      readonly live?: ReadonlyMap<string, GroupDescription>;
+      readonly live?: ReadonlyMap<string, DescribedGroup>;
     }
   | {
       readonly kind: "partitions";

@@ -4,7 +4,7 @@
 
 import { after, type Instant, type MemberId, type Term } from "../base/ids.ts";
 import type { RaftMessage } from "./protocol.ts";
-import { type Electorates, jointOutcome, type Outcome } from "./quorum.ts";
+import { type ElectionOutcome, type Electorates, jointOutcome } from "./quorum.ts";
 import type { Server } from "./server.ts";
 
 export type VoteReply = Extract<RaftMessage, { kind: "vote-reply" }>;
@@ -34,7 +34,7 @@ export class Tally<Kind extends "pre-vote" | "vote"> {
     if (!this.hasGranted(voter)) this.#answers.set(voter, "refused");
   }
 
-  outcomeAmong(electorates: Electorates): Outcome {
+  outcomeAmong(electorates: Electorates): ElectionOutcome {
     return jointOutcome(electorates, (voter) => this.#answers.get(voter) ?? null);
   }
 }
@@ -63,7 +63,7 @@ class Round<Kind extends "pre-vote" | "vote"> {
     }
   }
 
-  get outcome(): Outcome {
+  get outcome(): ElectionOutcome {
     return this.tally.outcomeAmong(this.#server.membership);
   }
 
@@ -95,7 +95,7 @@ export class PreCandidate {
     this.#round.tally.granted(server.self);
   }
 
-  get outcome(): Outcome {
+  get outcome(): ElectionOutcome {
     return this.#round.outcome;
   }
 
@@ -131,7 +131,7 @@ export class Candidate {
     this.#round = new Round(server, "vote", server.term, transfer);
   }
 
-  get outcome(): Outcome {
+  get outcome(): ElectionOutcome {
     return this.#round.outcome;
   }
 

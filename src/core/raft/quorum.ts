@@ -54,10 +54,10 @@ function valuesOf(voters: readonly MemberId[], reachedBy: (voter: MemberId) => n
   return values;
 }
 
-export type Outcome = "won" | "lost" | "pending";
+export type ElectionOutcome = "won" | "lost" | "pending";
 
 /** The state of an election in which `granted` and `refused` of `voters` have answered. */
-export function electionOutcome(voters: number, granted: number, refused: number): Outcome {
+export function electionOutcome(voters: number, granted: number, refused: number): ElectionOutcome {
   if (voters > 0 && granted >= majorityOf(voters)) return "won";
   return voters - refused < majorityOf(voters) ? "lost" : "pending";
 }
@@ -66,7 +66,7 @@ export function electionOutcome(voters: number, granted: number, refused: number
 export function jointOutcome(
   { voters, outgoing }: Electorates,
   answer: (voter: MemberId) => "granted" | "refused" | null,
-): Outcome {
+): ElectionOutcome {
   const outcome = outcomeIn(voters, answer);
   if (outgoing.length === 0 || outcome === "lost") return outcome;
   const other = outcomeIn(outgoing, answer);
@@ -76,7 +76,7 @@ export function jointOutcome(
 function outcomeIn(
   voters: readonly MemberId[],
   answer: (voter: MemberId) => "granted" | "refused" | null,
-): Outcome {
+): ElectionOutcome {
   let granted = 0;
   let refused = 0;
   for (const voter of voters) {

@@ -31,9 +31,9 @@ import { type AccessCheckpoint, decodeAccess, encodeAccess } from "./access.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
 import { decodeKeys, encodeKeys, type KeyRow } from "./idempotency-keys.ts";
-import { decodeGaps, encodeGaps, type Gap } from "./idle-clock.ts";
+import { type ClockGap, decodeGaps, encodeGaps } from "./idle-clock.ts";
 import { decodeOffload, encodeOffload, type OffloadCheckpoint } from "./offload-checkpoint.ts";
-import type { Producer } from "./producers.ts";
+import type { ProducerState } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";
 import { joinSections, type Sections, splitSections } from "./sections.ts";
 import { inSlices, type Steps, withoutPauses } from "./steps.ts";
@@ -73,7 +73,7 @@ export interface CheckpointState {
   /** The fencing token; empty if there is none. */
   readonly fence: string;
   /** Sorted by id. */
-  readonly producers: readonly Producer[];
+  readonly producers: readonly ProducerState[];
   /** Sorted by name. */
   readonly cursors: readonly Cursor[];
   /** Null for a log that has never had a topic or a consumer group. */
@@ -84,7 +84,7 @@ export interface CheckpointState {
   /** Absent if no entry has named a setting of the cluster. */
   readonly settings?: SettingChanges | undefined;
   /** Absent if log time has had none since feature level 3. */
-  readonly gaps?: readonly Gap[] | undefined;
+  readonly gaps?: readonly ClockGap[] | undefined;
   /** Absent if nothing was ever offloaded. */
   readonly offload?: OffloadCheckpoint | undefined;
   /** Absent until users and rules in the log are enabled. */

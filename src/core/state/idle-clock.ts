@@ -10,7 +10,7 @@ import type { LogIndex, WallMs } from "../base/ids.ts";
 import { type History, Versioned } from "./history.ts";
 import type { SettingTable } from "./settings.ts";
 
-export interface Gap {
+export interface ClockGap {
   readonly from: number;
   readonly to: number;
 }
@@ -23,9 +23,9 @@ const GAPS_MAX = 64;
 export class IdleClock {
   readonly #settings: SettingTable;
   /** Ascending. */
-  readonly #gaps: Versioned<readonly Gap[]>;
+  readonly #gaps: Versioned<readonly ClockGap[]>;
 
-  constructor(history: History, settings: SettingTable, gaps: readonly Gap[] = []) {
+  constructor(history: History, settings: SettingTable, gaps: readonly ClockGap[] = []) {
     this.#settings = settings;
     this.#gaps = new Versioned(history, gaps);
   }
@@ -52,19 +52,19 @@ export class IdleClock {
    * list counts as idle time. It is the sum of all earlier gaps, and covers more and more of the time
    * between them, so that nothing would expire on a machine that runs for an hour a day.
    */
-  gapsUntil(last: WallMs, now: WallMs): readonly Gap[] {
+  gapsUntil(last: WallMs, now: WallMs): readonly ClockGap[] {
     const { latest } = this.#gaps;
     return this.#until(latest.length < GAPS_MAX ? latest : latest.slice(1), last, now);
   }
 
   /** The same gaps, each from the entry before it. */
-  silencesUntil(last: WallMs, now: WallMs): readonly Gap[] {
+  silencesUntil(last: WallMs, now: WallMs): readonly ClockGap[] {
     const { stepMs } = this;
     return this.gapsUntil(last, now).map(({ from, to }) => ({ from: from - stepMs, to }));
   }
 
   /** Gaps after either time are cut off. */
-  #until(known: readonly Gap[], last: WallMs, now: WallMs): readonly Gap[] {
+  #until(known: readonly ClockGap[], last: WallMs, now: WallMs): readonly ClockGap[] {
     const end = Math.min(last, now);
     const before = known.filter(({ from }) => from < end);
     const gaps = before.map(({ from, to }) => ({ from, to: Math.min(to, end) }));
@@ -73,21 +73,21 @@ export class IdleClock {
   }
 
   /** Undefined if there are none. */
-  checkpointed(index: LogIndex): readonly Gap[] | undefined {
+  checkpointed(index: LogIndex): readonly ClockGap[] | undefined {
     const gaps = this.#gaps.at(index);
     return gaps.length === 0 ? undefined : gaps;
   }
 }
 
 /** What was last used at the returned log time or before has been idle for `idleMs` at `now`. */
-export function idleSince(gaps: readonly Gap[], now: WallMs, idleMs: number): number {
+export function idleSince(gaps: readonly ClockGap[], now: WallMs, idleMs: number): number {
   let since = now - idleMs;
   for (const { from, to } of gaps.toReversed()) if (to > since) since -= to - from;
   return since;
 }
 
-const GAPS = list(record<Gap>({ from: count(), to: count() }));
+const GAPS = list(record<ClockGap>({ from: count(), to: count() }));
 
-export const encodeGaps = (gaps: readonly Gap[]): Uint8Array => encode(GAPS, gaps);
+export const encodeGaps = (gaps: readonly ClockGap[]): Uint8Array => encode(GAPS, gaps);
 /** Null if the bytes are invalid. */
-export const decodeGaps = (bytes: Uint8Array): readonly Gap[] | null => decode(GAPS, bytes);
+export const decodeGaps = (bytes: Uint8Array): readonly ClockGap[] | null => decode(GAPS, bytes);

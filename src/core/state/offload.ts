@@ -19,7 +19,7 @@ import {
   UNUSED_STORE,
 } from "./offload-checkpoint.ts";
 import { ROW_BYTES } from "./row-bytes.ts";
-import type { Topic } from "./topic.ts";
+import type { TopicEntry } from "./topic.ts";
 
 /** About 12 TiB of full objects, and 20 MB of a checkpoint. Dead objects do not count. */
 export const OBJECTS_MAX = 200_000;
@@ -159,7 +159,7 @@ export class OffloadTable {
     this.#onceCompacted.set(topicId, topicId);
   }
 
-  topicDeleted({ createdIndex: id, partitions }: Topic, now: WallMs): void {
+  topicDeleted({ createdIndex: id, partitions }: TopicEntry, now: WallMs): void {
     this.#onceCompacted.delete(id);
     this.#bury(this.#topics.get(id)?.objects ?? [], now);
     this.#forget(id, partitions);

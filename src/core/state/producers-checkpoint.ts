@@ -9,7 +9,7 @@ import {
   type Term,
   type WallMs,
 } from "../base/ids.ts";
-import type { Producer } from "./producers.ts";
+import type { ProducerState } from "./producers.ts";
 import type { AcceptedBatch } from "./recent-batches.ts";
 import { inSlices, type Steps } from "./steps.ts";
 
@@ -19,7 +19,7 @@ const BATCH_BYTES = 36; // sequence, count (u32), index, term, offset
 /** The highest bit of the batch count. */
 const TRANSACTIONAL = 0x8000_0000;
 
-export function* encodeProducers(producers: readonly Producer[]): Steps<Uint8Array[]> {
+export function* encodeProducers(producers: readonly ProducerState[]): Steps<Uint8Array[]> {
   const parts: Uint8Array[] = [];
   yield* inSlices(producers, 32, (slice) => {
     let length = 0;
@@ -31,7 +31,7 @@ export function* encodeProducers(producers: readonly Producer[]): Steps<Uint8Arr
   return parts;
 }
 
-function putProducers(view: DataView, producers: readonly Producer[]): void {
+function putProducers(view: DataView, producers: readonly ProducerState[]): void {
   let at = 0;
   for (const producer of producers) {
     putU64(view, at, producer.id);
@@ -61,8 +61,8 @@ export function producersIn(
   from: number,
   to: number,
   count: number,
-): Producer[] | null {
-  const producers: Producer[] = [];
+): ProducerState[] | null {
+  const producers: ProducerState[] = [];
   let at = from;
   for (let left = count; left > 0; left--) {
     if (at + PRODUCER_BYTES > to) return null;
@@ -99,7 +99,7 @@ function decodeBatch(view: DataView, at: number): AcceptedBatch {
   };
 }
 
-function isValid(producer: Producer): boolean {
+function isValid(producer: ProducerState): boolean {
   const { id, nextSequence, lastTimestamp, batches } = producer;
   if (!isCount(id) || !isCount(nextSequence) || !isCount(lastTimestamp)) return false;
   return batches.every(

@@ -2,7 +2,7 @@
 // test/core/state/row-bytes.slow.test.ts compares these figures with the heap.
 
 import type { Generation, GroupOffset } from "../entries/groups.ts";
-import type { Topic } from "./topic.ts";
+import type { TopicEntry } from "./topic.ts";
 
 export const ROW_BYTES = {
   /** Includes all the batches that it may come to remember, because those are never refused. */
@@ -51,7 +51,7 @@ export function weighGeneration({ members, former }: Generation): number {
   return bytes;
 }
 
-export function weighTopic({ name, partitions, settings }: Topic): number {
+export function weighTopic({ name, partitions, settings }: TopicEntry): number {
   const texts = Object.values(settings).filter((value) => typeof value === "string");
   const rows = ROW_BYTES.topic + partitions.length * ROW_BYTES.partition;
   return rows + weighText(name) + weighNames(texts);

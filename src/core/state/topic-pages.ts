@@ -20,7 +20,7 @@ import {
 } from "../entries/topics.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import type { Steps } from "./steps.ts";
-import { firstKept, NOTHING_KEPT, type Partition, type Topic } from "./topic.ts";
+import { firstKept, NOTHING_KEPT, type Partition, type TopicEntry } from "./topic.ts";
 
 /** Partition numbers of one page. */
 export const PAGE_PARTITIONS = 1024;
@@ -33,12 +33,12 @@ export interface TopicPage {
 /** The data that a page is encoded from. */
 export interface PageContent {
   /** The topic whose first partition this is. */
-  topicAt(first: PartitionId, index: LogIndex): Topic | undefined;
+  topicAt(first: PartitionId, index: LogIndex): TopicEntry | undefined;
   partitionAt(id: PartitionId, index: LogIndex): Partition | undefined;
 }
 
 export interface DecodedPage {
-  readonly topics: readonly Topic[];
+  readonly topics: readonly TopicEntry[];
   readonly partitions: readonly (readonly [PartitionId, Partition])[];
 }
 
@@ -83,11 +83,11 @@ export class TopicPages {
     return pages;
   }
 
-  topicChanged({ partitions }: Topic): void {
+  topicChanged({ partitions }: TopicEntry): void {
     this.#touch(partitions[0] as PartitionId);
   }
 
-  topicDeleted({ partitions }: Topic): void {
+  topicDeleted({ partitions }: TopicEntry): void {
     const pages = new Set(partitions.map((id) => this.#touch(id) as Page));
     for (const page of pages) this.#search(page);
   }
@@ -144,7 +144,7 @@ function rangeOf(number: number): readonly [PartitionId, number] {
 
 /** The pages of a state that no log has produced. `partitions` has all those of the topics. */
 export function pagesOf(
-  topics: readonly Topic[],
+  topics: readonly TopicEntry[],
   partitions: ReadonlyMap<PartitionId, Partition>,
 ): TopicPage[] {
   const firsts = new Map(topics.map((topic) => [topic.partitions[0], topic]));
@@ -159,7 +159,7 @@ export function pagesOf(
 }
 
 function encodePage(number: number, content: PageContent, index: LogIndex): Uint8Array {
-  const topics: Topic[] = [];
+  const topics: TopicEntry[] = [];
   const partitions: (readonly [PartitionId, Partition])[] = [];
   const [first, end] = rangeOf(number);
   for (let id = first; id < end; id++) {
@@ -184,7 +184,7 @@ function encodePage(number: number, content: PageContent, index: LogIndex): Uint
   return writer.written().slice();
 }
 
-function putTopic(writer: FieldWriter, topic: Topic): void {
+function putTopic(writer: FieldWriter, topic: TopicEntry): void {
   writer.text(topic.name);
   writer.varint(topic.createdIndex);
   writer.varint(topic.createdAt);
@@ -215,7 +215,7 @@ function changedSettings(settings: TopicSettings): string {
 /** Null if the bytes are not valid. */
 export function decodePage(bytes: Uint8Array): DecodedPage | null {
   const reader = new FieldReader(bytes);
-  const topics: Topic[] = [];
+  const topics: TopicEntry[] = [];
   for (let left = reader.varint(); left > 0 && reader.ok; left--) {
     const topic = readTopic(reader);
     if (topic === null) return null;
@@ -236,7 +236,7 @@ export function decodePage(bytes: Uint8Array): DecodedPage | null {
   return reader.ok && reader.at === reader.end ? { topics, partitions } : null;
 }
 
-function readTopic(reader: FieldReader): Topic | null {
+function readTopic(reader: FieldReader): TopicEntry | null {
   const name = decodeUtf8(reader.view());
   const createdIndex = reader.varint() as LogIndex;
   const createdAt = reader.varint() as WallMs;

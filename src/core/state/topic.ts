@@ -3,7 +3,7 @@
 import type { LogIndex, Offset, PartitionId, WallMs } from "../base/ids.ts";
 import type { TopicSettings } from "../entries/topics.ts";
 
-export interface Topic {
+export interface TopicEntry {
   readonly name: string;
   /** Sorted by their number in the topic. */
   readonly partitions: readonly PartitionId[];

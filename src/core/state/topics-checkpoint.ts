@@ -3,7 +3,7 @@
 
 import { viewOf } from "../base/encoding/bytes.ts";
 import type { LogIndex } from "../base/ids.ts";
-import type { Producer } from "./producers.ts";
+import type { ProducerState } from "./producers.ts";
 import { encodeProducers, producersIn } from "./producers-checkpoint.ts";
 import type { Steps } from "./steps.ts";
 import { type DecodedPage, decodePage, type TopicPage } from "./topic-pages.ts";
@@ -15,7 +15,7 @@ export interface TopicsCheckpoint {
   /** No entry before this one has a record of a topic that is kept. */
   readonly keptFrom: LogIndex;
   /** Sorted by partition and id. */
-  readonly producers: readonly Producer[];
+  readonly producers: readonly ProducerState[];
 }
 
 const HEAD_BYTES = 12; // next partition, number of pages and of producers (u32)

@@ -7,7 +7,7 @@ import { helpersOf } from "../../client/groups/group-helpers.ts";
 import { findGroup, offsetsIn } from "../../client/groups/remote-group.ts";
 import { plural } from "../../core/base/encoding/counts.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import type { Place } from "../notation/place.ts";
+import type { PlaceInLog } from "../notation/place.ts";
 import type { ResetPlan } from "./reset-plan.ts";
 
 /** The allowed skew of the clock that gave a time. */
@@ -17,7 +17,7 @@ export async function planReset(
   client: CairnClient,
   group: string,
   topic: string,
-  place: Place,
+  place: PlaceInLog,
   only: number | undefined,
 ): Promise<ResetPlan> {
   if (place instanceof Date && place.getTime() > Date.now() + CLOCK_SLACK_MS)

@@ -4,12 +4,12 @@ import { parseDate } from "../../core/base/encoding/utc.ts";
 import { CommandError, EXIT } from "../exit.ts";
 
 /** Where to start or stop: an offset, a time, or an end of the log. */
-export type Place = number | Date | "begin" | "end";
+export type PlaceInLog = number | Date | "begin" | "end";
 
 const AGO_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
 /** Throws a CommandError for an invalid place. */
-export function placeOf(text: string | undefined, nowMs: number, flag = "--from"): Place {
+export function placeOf(text: string | undefined, nowMs: number, flag = "--from"): PlaceInLog {
   if (text === undefined || text === "begin" || text === "earliest") return "begin";
   if (text === "end" || text === "latest") return "end";
   const offset = Number(text);

@@ -17,7 +17,7 @@ export const KINDS = [
   "leader-crash",
 ] as const;
 
-export type Kind = (typeof KINDS)[number];
+export type ProgramFaultKind = (typeof KINDS)[number];
 
 export interface Point {
   readonly at: ProxyPoint | CallPoint | "mark";
@@ -25,8 +25,8 @@ export interface Point {
   readonly site: string;
 }
 
-export interface Fault extends Point {
-  readonly kind: Kind;
+export interface PlannedFault extends Point {
+  readonly kind: ProgramFaultKind;
   /** The visit of the point, counted from the start of the run or of the previous fault. */
   readonly nth: number;
   /** The fault strikes this long after the visit, in code that the cluster cannot see. */
@@ -36,7 +36,7 @@ export interface Fault extends Point {
 }
 
 /** The faults of one run, in order. */
-export type Plan = readonly Fault[];
+export type ProgramFaultPlan = readonly PlannedFault[];
 
 const POINTS: Readonly<Record<Point["at"], string>> = {
   "before-append": "just before an append to",
@@ -65,24 +65,24 @@ export function describePoint({ at, site }: Point): string {
 }
 
 /** Says when a fault strikes, for the story. `call` is the name of the call at its point. */
-export function describeMoment(fault: Fault, call: string | null = null): string {
+export function describeMoment(fault: PlannedFault, call: string | null = null): string {
   const point = `${describePoint(fault)} (#${fault.nth}${call === null ? "" : `: ${call}`})`;
   return fault.afterMs ? point.replace(/^(just \w+|at)/, `${fault.afterMs} ms after`) : point;
 }
 
 /** Such as `crash@after-commit:orders#3` or `pause/5000ms@after-fetch:orders#1+120ms`. */
-export function formatFault({ kind, forMs, at, site, nth, afterMs }: Fault): string {
+export function formatFault({ kind, forMs, at, site, nth, afterMs }: PlannedFault): string {
   const duration = forMs ? `/${forMs}ms` : "";
   const delay = afterMs ? `+${afterMs}ms` : "";
   return `${kind}${duration}@${at}:${site}#${nth}${delay}`;
 }
 
-export function isKind(text: string): text is Kind {
+export function isKind(text: string): text is ProgramFaultKind {
   return KINDS.some((kind) => kind === text);
 }
 
 /** Returns the fault, or what is wrong with the text. */
-export function parseFault(text: string): Fault | string {
+export function parseFault(text: string): PlannedFault | string {
   const [, kind, forMs, at = "", site = "", nth = "1", afterMs] = NOTATION.exec(text) ?? [];
   if (kind === undefined)
     return `expected a fault such as crash@after-commit:orders#2, got "${text}"`;

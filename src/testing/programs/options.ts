@@ -2,7 +2,7 @@
 
 import { Failure } from "../../core/base/failure.ts";
 import type { Backend } from "../proxy/backend-proxy.ts";
-import type { Kind, Plan } from "./faults.ts";
+import type { ProgramFaultKind, ProgramFaultPlan } from "./faults.ts";
 
 export interface TestOptions {
   /** These three are shell commands. */
@@ -21,9 +21,9 @@ export interface TestOptions {
   /** The check must pass throughout a silence of at least this length. */
   readonly quietMs: number;
   /** This plan is tried up to `tries` times, instead of a sweep. */
-  readonly plan: Plan | null;
+  readonly plan: ProgramFaultPlan | null;
   readonly tries: number;
-  readonly kinds: readonly Kind[];
+  readonly kinds: readonly ProgramFaultKind[];
   readonly jobs: number;
   readonly keepsGoing: boolean;
   /** No further plan is begun after this time. */

@@ -1,17 +1,23 @@
 // The result of a search, as `--json` prints it. Its coverage has the fields of the simulator's.
 
-import { describePoint, type Fault, formatFault, isCall, type Kind } from "./faults.ts";
+import {
+  describePoint,
+  formatFault,
+  isCall,
+  type PlannedFault,
+  type ProgramFaultKind,
+} from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import type { RunResult } from "./run.ts";
 import type { Search } from "./search.ts";
 import { LONG_OUTAGE_FACTOR } from "./sweep.ts";
 import { seconds } from "./waiting.ts";
 
-export interface Report {
+export interface ProgramReport {
   readonly planned: number;
   readonly runs: readonly RunReport[];
   /** The number of faults that have struck, by kind. */
-  readonly struck: Partial<Record<Kind, number>>;
+  readonly struck: Partial<Record<ProgramFaultKind, number>>;
   readonly coverage: {
     /** The number of distinct points that faults were aimed at. */
     readonly points: number;
@@ -40,11 +46,11 @@ export interface FailureReport
 const WORK_MS_MIN = 250;
 const MARK_VISITS_MIN = 3;
 
-export function reportOf(search: Search): Report {
+export function reportOf(search: Search): ProgramReport {
   const { plans, results, failures } = search;
   const habits = search.recording?.habits;
   const faults = results.flatMap(struckIn);
-  const struck: Report["struck"] = {};
+  const struck: ProgramReport["struck"] = {};
   for (const { kind } of faults) struck[kind] = (struck[kind] ?? 0) + 1;
   const due = new Set(plans.flat().map(goalOf));
   const met = new Set(faults.map(goalOf));
@@ -76,11 +82,11 @@ function failureReportOf(result: RunResult, jobs: number): FailureReport {
   return { number, faults: struckIn(result).map(formatFault), story, check, output, hints, folder };
 }
 
-function struckIn({ plan, struck }: RunResult): Fault[] {
+function struckIn({ plan, struck }: RunResult): PlannedFault[] {
   return plan.slice(0, struck);
 }
 
-function goalOf(fault: Fault): string {
+function goalOf(fault: PlannedFault): string {
   return `${fault.kind} ${fault.afterMs ? "during the work" : describePoint(fault)}`;
 }
 

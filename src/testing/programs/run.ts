@@ -5,7 +5,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { startCluster } from "../test-cluster.ts";
-import type { Plan, Point } from "./faults.ts";
+import type { Point, ProgramFaultPlan } from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import { type Judgement, judge } from "./judge.ts";
 import { checkBackendsAreUp, checkScript, warningsAboutAcks } from "./mistakes.ts";
@@ -17,7 +17,7 @@ import { type Instance, Supervisor } from "./supervisor.ts";
 
 export interface RunResult {
   readonly number: number;
-  readonly plan: Plan;
+  readonly plan: ProgramFaultPlan;
   /**
    * The check has passed unless it is "failed". "missed": a fault has not struck. "unsettled": the
    * program has not caught up.
@@ -47,7 +47,11 @@ const ENDINGS: Readonly<Record<Judgement["program"], string>> = {
 };
 
 /** Rejects with an InvalidTest, or with the reason of the signal. No process is left either way. */
-export async function run(input: RunInput, plan: Plan, signal: AbortSignal): Promise<RunResult> {
+export async function run(
+  input: RunInput,
+  plan: ProgramFaultPlan,
+  signal: AbortSignal,
+): Promise<RunResult> {
   const { nodes, topics } = input.options;
   const folder = await mkdtemp(path.join(tmpdir(), "cairn-test-"));
   let result: RunResult | undefined;
@@ -97,7 +101,10 @@ async function prepare(stage: Stage, number: number): Promise<string[]> {
   ]);
 }
 
-async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "number" | "folder">> {
+async function perform(
+  stage: Stage,
+  plan: ProgramFaultPlan,
+): Promise<Omit<RunResult, "number" | "folder">> {
   const { story } = stage;
   const supervisor = new Supervisor(stage, (self) => new Strikes(stage, self, plan));
   const first = await supervisor.start(1);

@@ -1,7 +1,7 @@
 // The runs of one `cairn test`: a recording without faults, and then one run for each plan.
 
 import { setMaxListeners } from "node:events";
-import { describePoint, type Plan } from "./faults.ts";
+import { describePoint, type ProgramFaultPlan } from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import { InvalidTest, type TestOptions } from "./options.ts";
 import { type RunResult, removeFolder, run } from "./run.ts";
@@ -14,7 +14,7 @@ export class Search {
   readonly options: TestOptions;
   recording: RunResult | null = null;
   /** It grows when a fault leads the program to a new point. */
-  readonly plans: Plan[] = [];
+  readonly plans: ProgramFaultPlan[] = [];
   /** The runs of the plans, in the order of their ends. */
   readonly results: RunResult[] = [];
   /** Whether `--time-limit` has left plans out. */
@@ -56,7 +56,7 @@ export class Search {
     }
   }
 
-  #plansFor(habits: Habits): Plan[] {
+  #plansFor(habits: Habits): ProgramFaultPlan[] {
     const { plan, tries, kinds, outageMs } = this.options;
     if (plan !== null) return Array.from({ length: tries }, () => plan);
     return planSweep(habits, outageMs).filter((each) =>
@@ -74,7 +74,7 @@ export class Search {
       while (next < this.plans.length && !signal.aborted) {
         this.isOutOfTime = next > 0 && performance.now() - this.#begunAt > this.options.timeLimitMs;
         if (this.isOutOfTime) return;
-        const result = await this.#run(habits, this.plans[next++] as Plan, signal);
+        const result = await this.#run(habits, this.plans[next++] as ProgramFaultPlan, signal);
         if (signal.aborted) return removeFolder(result.folder);
         this.results.push(result);
         if (result.verdict !== "failed") this.#aimAtLatePoints(habits, result);
@@ -117,7 +117,7 @@ export class Search {
     throw new InvalidTest("state-left", lines, control.check);
   }
 
-  #run(habits: Habits | null, plan: Plan, signal: AbortSignal): Promise<RunResult> {
+  #run(habits: Habits | null, plan: ProgramFaultPlan, signal: AbortSignal): Promise<RunResult> {
     return run({ options: this.options, habits, number: this.#runs++ }, plan, signal);
   }
 }

@@ -1,7 +1,13 @@
 // Chooses the faults of each run from the habits of a program. The plans that find most bugs come
 // first, so that a failure is reported early.
 
-import { type Fault, formatFault, type Kind, type Plan, STALL_MS } from "./faults.ts";
+import {
+  formatFault,
+  type PlannedFault,
+  type ProgramFaultKind,
+  type ProgramFaultPlan,
+  STALL_MS,
+} from "./faults.ts";
 import type { Habits, VisitedPoint } from "./habits.ts";
 
 /** A point with at most this many visits gets a crash at each. Bugs of order need that. */
@@ -21,7 +27,7 @@ const SHORT_OUTAGE_MS = 2000;
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 const [FIRST, MIDDLE, LATE, LAST] = [0, 0.5, 0.8, 1];
 
-export function planSweep(habits: Habits, outageMs: number): Plan[] {
+export function planSweep(habits: Habits, outageMs: number): ProgramFaultPlan[] {
   const { points, start, groups, transactions } = habits;
   const pointsAt = (...names: string[]): VisitedPoint[] =>
     points.filter(({ at }) => names.includes(at));
@@ -35,11 +41,11 @@ export function planSweep(habits: Habits, outageMs: number): Plan[] {
   const counts = hasCalls ? TIMED.withCalls : TIMED.blind;
   const orFetches = (some: VisitedPoint[]): VisitedPoint[] =>
     some.length > 0 ? some : pointsAt("after-fetch");
-  const spread = (kind: Kind, count: number): Plan[] =>
+  const spread = (kind: ProgramFaultKind, count: number): ProgramFaultPlan[] =>
     sharesOf(count).map((share) => [timed(kind, habits, share)]);
   // Only a group shows that the program is meant to run twice.
-  const ifShared = (plans: Plan[]): Plan[] => (groups > 0 ? plans : []);
-  const plans: Plan[] = [
+  const ifShared = (plans: ProgramFaultPlan[]): ProgramFaultPlan[] => (groups > 0 ? plans : []);
+  const plans: ProgramFaultPlan[] = [
     ...stalls(habits, [...calls, ...marks, ...appends]),
     ...strike("crash", crashPoints, MIDDLE, FIRST),
     ...strike("disconnected", calls, FIRST),
@@ -70,24 +76,36 @@ export function planSweep(habits: Habits, outageMs: number): Plan[] {
   return [...new Map(plans.map((plan) => [plan.map(formatFault).join(), plan])).values()];
 }
 
-function visit(kind: Kind, { at, site, visits }: VisitedPoint, share: number): Fault {
+function visit(
+  kind: ProgramFaultKind,
+  { at, site, visits }: VisitedPoint,
+  share: number,
+): PlannedFault {
   return { kind, at, site, nth: Math.max(1, Math.round(share * visits)) };
 }
 
-function timed(kind: Kind, { start, workMs }: Habits, share: number): Fault {
+function timed(kind: ProgramFaultKind, { start, workMs }: Habits, share: number): PlannedFault {
   return { ...visit(kind, start, FIRST), afterMs: Math.max(1, Math.round(share * workMs)) };
 }
 
-function strike(kind: Kind, points: readonly VisitedPoint[], ...shares: number[]): Plan[] {
+function strike(
+  kind: ProgramFaultKind,
+  points: readonly VisitedPoint[],
+  ...shares: number[]
+): ProgramFaultPlan[] {
   return shares.flatMap((share) => points.map((point) => [visit(kind, point, share)]));
 }
 
-function lasting(forMs: number, plans: readonly Plan[]): Plan[] {
+function lasting(forMs: number, plans: readonly ProgramFaultPlan[]): ProgramFaultPlan[] {
   return plans.map((plan) => plan.map((fault) => ({ ...fault, forMs })));
 }
 
 /** Strikes each call that one record needs, such as BEGIN, two writes and COMMIT. */
-function inARow(kind: Kind, points: readonly VisitedPoint[], { records }: Habits): Plan[] {
+function inARow(
+  kind: ProgramFaultKind,
+  points: readonly VisitedPoint[],
+  { records }: Habits,
+): ProgramFaultPlan[] {
   const max = kind === "crash" ? ROW_MAX.crashes : ROW_MAX.others;
   return points.flatMap(({ at, site, visits }) => {
     // With fewer calls than records, the program works in batches of an unknown size.
@@ -104,18 +122,18 @@ function firstCommitMsOf({ points, start }: Habits): number {
 }
 
 /** Holds some work until a commit is overdue. Commits by hand can hide that a timer commits too. */
-function stalls(habits: Habits, held: readonly VisitedPoint[]): Plan[] {
+function stalls(habits: Habits, held: readonly VisitedPoint[]): ProgramFaultPlan[] {
   const plans = strike("stall", held, MIDDLE, FIRST, LATE);
   const overdueMs = firstCommitMsOf(habits) + 1000;
   return overdueMs > STALL_MS ? lasting(overdueMs, plans) : plans;
 }
 
 /** A long outage also fails the next commit. The program then restarts, which hides a send that it has lost. */
-function shortOutages(appends: readonly VisitedPoint[]): Plan[] {
+function shortOutages(appends: readonly VisitedPoint[]): ProgramFaultPlan[] {
   return lasting(SHORT_OUTAGE_MS, strike("disconnected", appends, FIRST, MIDDLE));
 }
 
-function crashesAt(point: VisitedPoint): Plan[] {
+function crashesAt(point: VisitedPoint): ProgramFaultPlan[] {
   const { visits } = point;
   if (visits > EVERY_VISIT_MAX) return strike("crash", [point], LAST, ...SAMPLED_VISITS);
   return strike(
@@ -137,14 +155,14 @@ function sharesOf(count: number): number[] {
  * Crashes at a commit that a timer makes in the middle of the work. A short test is done before
  * that timer fires, so a pause delays the work first.
  */
-function timerCommits(habits: Habits): Plan[] {
+function timerCommits(habits: Habits): ProgramFaultPlan[] {
   const { points, workMs } = habits;
   const commit = points.find(({ at }) => at === "after-commit");
   if (commit === undefined) return [];
   const dueMs = firstCommitMsOf(habits);
   if (dueMs < Math.max(COMMIT_TIMER_MS_MIN, workMs / 2)) return [];
   const overdueMs = dueMs + 1000;
-  const pauses: Fault[] = [
+  const pauses: PlannedFault[] = [
     // The timer fires a little after these pauses.
     ...[0.3, 0.45, 0.6].map((share) => ({
       ...timed("pause", habits, share / 4),
@@ -157,9 +175,9 @@ function timerCommits(habits: Habits): Plan[] {
 }
 
 /** Crashes the second instance half-way, so that the first gets partitions back that have moved on. */
-function returns(habits: Habits, points: readonly VisitedPoint[]): Plan[] {
+function returns(habits: Habits, points: readonly VisitedPoint[]): ProgramFaultPlan[] {
   const frequent = points.find(({ visits }) => visits >= 8);
-  const aim = (kind: Kind, share: number): Fault =>
+  const aim = (kind: ProgramFaultKind, share: number): PlannedFault =>
     frequent ? visit(kind, frequent, share) : timed(kind, habits, share);
   // The second instance may take the partitions in another order, so it crashes early or late.
   return [0.25, 0.35, 0.45, 0.75, 0.85, 0.95].map((share) => [

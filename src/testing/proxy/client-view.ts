@@ -40,14 +40,14 @@ export interface ViewOptions {
   readonly beginsAtZero?: boolean;
 }
 
-export interface Exchange {
+export interface ProxiedExchange {
   readonly correlationId: number;
   readonly before: readonly Passage[];
   /** Reads the response. Null if there will be none, or if it is of no interest. */
-  readonly read: ((frame: Uint8Array) => Answer) | null;
+  readonly read: ((frame: Uint8Array) => ProxiedAnswer) | null;
 }
 
-export interface Answer {
+export interface ProxiedAnswer {
   readonly after: readonly Passage[];
   /** The message to send instead, with its size. */
   readonly replacement: readonly Uint8Array[] | null;
@@ -123,7 +123,7 @@ export class ClientView {
   }
 
   /** Throws if the request is malformed. */
-  read(frame: Uint8Array): Exchange {
+  read(frame: Uint8Array): ProxiedExchange {
     const reader = new Reader(frame);
     const { key, version, correlationId } = readRequestHeader(reader);
     this.hasConnected = true;
@@ -134,7 +134,7 @@ export class ClientView {
       return { correlationId, before: [], read: null };
     const { api } = watch;
     const { before = [], after, rewrite } = watch.read(readRequest(reader, api, version));
-    const read = (bytes: Uint8Array): Answer => {
+    const read = (bytes: Uint8Array): ProxiedAnswer => {
       const { response } = decodeResponse(api, version, bytes);
       const header = { version, correlationId };
       return {

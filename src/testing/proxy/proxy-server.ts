@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { ClientView, type ViewOptions } from "./client-view.ts";
 import type { Passage } from "./points.ts";
-import { type Gate, Relay } from "./relay.ts";
+import { type MessageGate, Relay } from "./relay.ts";
 
 export const LOOPBACK = "127.0.0.1";
 
@@ -16,13 +16,13 @@ export function portOf(address: string): number {
 export class ProxyServer {
   readonly addresses: string[] = [];
   readonly view: ClientView;
-  readonly #gate: Gate;
+  readonly #gate: MessageGate;
   readonly #ports = new Map<number, number>();
   readonly #servers: Server[] = [];
   readonly #relays = new Set<Relay>();
   #isDisconnected = false;
 
-  constructor(gate: Gate, options: ViewOptions = {}) {
+  constructor(gate: MessageGate, options: ViewOptions = {}) {
     this.#gate = gate;
     this.view = new ClientView(this.#ports, options);
   }

@@ -3,11 +3,11 @@
 
 import type { Socket } from "node:net";
 import { Frames } from "../../api/kafka/broker/frames.ts";
-import type { ClientView, Exchange } from "./client-view.ts";
+import type { ClientView, ProxiedExchange } from "./client-view.ts";
 import type { Passage } from "./points.ts";
 
 /** Every message waits for the gate. False drops it, and ends its connection. */
-export type Gate = (passages: readonly Passage[]) => Promise<boolean>;
+export type MessageGate = (passages: readonly Passage[]) => Promise<boolean>;
 
 /** The first bytes of TLS or HTTP look like the size of a larger frame. */
 const FRAME_BYTES_MAX = 256 * 1024 * 1024;
@@ -20,11 +20,11 @@ export class Relay {
   readonly #client: Socket;
   readonly #broker: Socket;
   readonly #view: ClientView;
-  readonly #gate: Gate;
-  readonly #unanswered = new Map<number, Exchange>();
+  readonly #gate: MessageGate;
+  readonly #unanswered = new Map<number, ProxiedExchange>();
   #hasHungUp = false;
 
-  constructor(client: Socket, broker: Socket, view: ClientView, gate: Gate) {
+  constructor(client: Socket, broker: Socket, view: ClientView, gate: MessageGate) {
     this.#client = client;
     this.#broker = broker;
     this.#view = view;

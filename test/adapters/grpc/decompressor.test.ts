@@ -2,10 +2,10 @@
 
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
-import { Decompressor } from "../../../src/adapters/grpc/decompressor.ts";
+import { MessageDecompressor } from "../../../src/adapters/grpc/decompressor.ts";
 
 test("a message is taken only when those before it are done, however they ended", async () => {
-  const decompressor = new Decompressor();
+  const decompressor = new MessageDecompressor();
   const messages = [gzipSync(Buffer.alloc(100_001)), null, Buffer.from("no gzip"), gzipSync("a")];
   let taken = 0;
   const results = messages.map((message) =>

@@ -3,7 +3,7 @@
 
 import { GossipWorld, USUAL_NETWORK } from "../../../sim/cluster/gossip-world.ts";
 import {
-  type Membership,
+  type GossipMembership,
   type MembershipOptions,
   openMembership,
 } from "../../../src/api/gossip-host/membership-api.ts";
@@ -12,9 +12,9 @@ import { createMembership } from "../../../src/exports/gossip.ts";
 
 export interface MembershipBench {
   /** `startJoinAddrs` are the `localAddr` of others. */
-  open(options: MembershipOptions): Promise<Membership>;
+  open(options: MembershipOptions): Promise<GossipMembership>;
   /** Stops a member without leaving. */
-  kill(member: Membership): Promise<void>;
+  kill(member: GossipMembership): Promise<void>;
   /** Waits for a condition; throws after `withinMs` of the bench's time. */
   until(isSo: () => boolean, withinMs: number): Promise<void>;
   /** Awaits a promise that needs the bench's time to pass. */
@@ -23,7 +23,7 @@ export interface MembershipBench {
 }
 
 export function onSockets(): MembershipBench {
-  const opened: Membership[] = [];
+  const opened: GossipMembership[] = [];
   return {
     open: async (options) => {
       const member = await createMembership({ ...options, bindAddr: "127.0.0.1:0" });

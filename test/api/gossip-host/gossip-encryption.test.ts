@@ -10,7 +10,7 @@ import {
   FRAME_BYTES_WAITING_MAX,
   GossipEncryptor,
 } from "../../../src/api/gossip-host/gossip-encryption.ts";
-import { Membership } from "../../../src/api/gossip-host/membership-api.ts";
+import { GossipMembership } from "../../../src/api/gossip-host/membership-api.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { millis, type StreamId } from "../../../src/core/base/ids.ts";
 
@@ -99,7 +99,7 @@ describe("members", () => {
     const members = rings.map((ring, at) => {
       const { ports } = world.seat(`m${at}`);
       const encryption = ring === null ? {} : { encryption: { cipher: ring[0], stage: ring[1] } };
-      return new Membership({ nodeName: `m${at}` }, { ...ports, ...encryption });
+      return new GossipMembership({ nodeName: `m${at}` }, { ...ports, ...encryption });
     });
     return { world, members };
   }
@@ -109,7 +109,7 @@ describe("members", () => {
       world.run(millis(50));
     }
   }
-  const seenBy = (member: Membership | undefined) =>
+  const seenBy = (member: GossipMembership | undefined) =>
     member?.members().map(({ name, status }) => `${name} ${status}`);
   const ring = () => new GossipKeyring([key]);
 
@@ -141,7 +141,7 @@ describe("members", () => {
           return stages[at]?.stage ?? "require";
         },
       };
-      return new Membership({ nodeName: `m${at}` }, { ...ports, encryption });
+      return new GossipMembership({ nodeName: `m${at}` }, { ...ports, encryption });
     });
     const contact = members[0]?.localAddr ?? "";
     for (const member of members.slice(1)) void member.join([contact]);

@@ -14,7 +14,7 @@ import {
   type GossipMemory,
   type Remembered,
 } from "../../../src/api/gossip-host/gossip-memory.ts";
-import { Membership, openMembership } from "../../../src/api/gossip-host/membership-api.ts";
+import { GossipMembership, openMembership } from "../../../src/api/gossip-host/membership-api.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import type { Incarnation } from "../../../src/core/gossip/messages.ts";
@@ -106,7 +106,7 @@ describe("a member with a memory", () => {
       const ports = { ...world.seat("a").ports, memory: kept.reopen() };
       return openMembership({ nodeName: "a" }, ports);
     };
-    const b = new Membership({ nodeName: "b" }, world.seat("b").ports);
+    const b = new GossipMembership({ nodeName: "b" }, world.seat("b").ports);
     return { world, kept, open, b };
   }
   /** Lets virtual time pass until the promise settles. */
@@ -122,7 +122,7 @@ describe("a member with a memory", () => {
     }
     return promise;
   }
-  const statusAt = (membership: Membership, name: string) =>
+  const statusAt = (membership: GossipMembership, name: string) =>
     membership.members().find((member) => member.name === name)?.status;
 
   test("finds the others after a crash without addresses to join", async () => {

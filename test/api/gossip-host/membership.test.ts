@@ -3,9 +3,9 @@
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type {
-  Member,
-  Membership,
+  GossipMembership,
   MembershipOptions,
+  SerfMember,
 } from "../../../src/api/gossip-host/membership-api.ts";
 import type { QueryOptions, UserEvent } from "../../../src/api/gossip-host/membership-messages.ts";
 import { millis } from "../../../src/core/base/ids.ts";
@@ -31,11 +31,11 @@ const timing = {
 class Reported {
   readonly events: string[] = [];
   readonly handler = {
-    join: (member: Member) => void this.events.push(`join ${member.name} ${member.addr}`),
-    leave: (member: Member) => void this.events.push(`leave ${member.name}`),
-    fail: (member: Member) => void this.events.push(`fail ${member.name}`),
-    update: (member: Member) => void this.events.push(`update ${member.name}`),
-    reap: (member: Member) => void this.events.push(`reap ${member.name}`),
+    join: (member: SerfMember) => void this.events.push(`join ${member.name} ${member.addr}`),
+    leave: (member: SerfMember) => void this.events.push(`leave ${member.name}`),
+    fail: (member: SerfMember) => void this.events.push(`fail ${member.name}`),
+    update: (member: SerfMember) => void this.events.push(`update ${member.name}`),
+    reap: (member: SerfMember) => void this.events.push(`reap ${member.name}`),
   };
 
   count(kind: string): number {
@@ -55,9 +55,9 @@ for (const [title, make] of benches) {
 
     const open = (
       nodeName: string,
-      others: readonly Membership[],
+      others: readonly GossipMembership[],
       more: Partial<MembershipOptions> = {},
-    ): Promise<Membership> =>
+    ): Promise<GossipMembership> =>
       bench.open({
         nodeName,
         tags: { rpc_addr: `127.0.0.1:${nodeName}` },
@@ -65,7 +65,7 @@ for (const [title, make] of benches) {
         timing,
         ...more,
       });
-    const statusOf = (at: Membership, name: string) =>
+    const statusOf = (at: GossipMembership, name: string) =>
       at.members().find((member) => member.name === name)?.status;
 
     test("three join and one leaves: the first one's handler is called for each", async () => {

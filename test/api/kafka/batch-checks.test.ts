@@ -9,9 +9,9 @@ import {
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import {
   BatchChecks,
+  type BatchVerdict,
   type CheckJob,
   checkBatches,
-  type Verdict,
 } from "../../../src/api/kafka/broker/records/batch-checks.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
@@ -53,7 +53,7 @@ function connectionWithThreads() {
   const limits = { unpackedBytesMax: 4 * MIB };
   const slices = new Slices({ now: () => 0 as Instant }, setImmediate, 2);
   const service = { node: { inFlight }, slices, limits, options: { batchBytesMax: MIB } };
-  const check = (job: CheckJob, done: (verdicts: Verdict[]) => void) =>
+  const check = (job: CheckJob, done: (verdicts: BatchVerdict[]) => void) =>
     void jobs.push(() => done(checkBatches(job, REAL_PACKING)));
   const hasRoom = vi.fn();
   const checks = new BatchChecks(

@@ -7,7 +7,7 @@ import {
   topicIdOf,
   topicsById,
 } from "../../../src/api/kafka/broker/cluster.ts";
-import type { Call } from "../../../src/api/kafka/broker/handler.ts";
+import type { KafkaCall } from "../../../src/api/kafka/broker/handler.ts";
 import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { type Founding, idAfter } from "../../../src/core/entries/founding.ts";
@@ -40,9 +40,9 @@ test("a removed member stays a broker for 30 s, and only for librdkafka", () => 
   const history = new StatusHistory({
     service: { status: () => status },
     clock: { now: () => now },
-  } as Call);
+  } as KafkaCall);
   const hostsFor = (software: string) =>
-    brokersFor({ software, history } as Call, clusterOf(status)).map(({ host }) => host);
+    brokersFor({ software, history } as KafkaCall, clusterOf(status)).map(({ host }) => host);
   history.update();
   status = statusOf(2, "n1");
   expect([hostsFor("librdkafka 2"), hostsFor("kgo 1")]).toEqual([["n1", "n2"], ["n1"]]);
@@ -54,7 +54,7 @@ test("a topic id from before the cluster got its identity still names its topic"
   const topic = { name: "default", id: 0, createdAt: 0 };
   const status = { clusterId: "a".repeat(32), founding: null, members: [], leader: null, term: 1 };
   const early = topicIdOf(clusterOf(status as never), topic);
-  const call = { service: loneService().service } as Call;
+  const call = { service: loneService().service } as KafkaCall;
   const find = async (isNamedLater: boolean) => {
     const founding = { id: "b".repeat(32), at: 5000, madeOf: null, isNamedLater };
     const cluster = clusterOf({ ...status, founding } as never);

@@ -3,7 +3,11 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { Broker } from "../../../src/api/kafka/broker/broker.ts";
-import { type BrokerContext, type Call, serve } from "../../../src/api/kafka/broker/handler.ts";
+import {
+  type BrokerContext,
+  type KafkaCall,
+  serve,
+} from "../../../src/api/kafka/broker/handler.ts";
 import { forAnyone } from "../../../src/api/kafka/broker/rights.ts";
 import {
   ApiVersions,
@@ -41,8 +45,8 @@ const produce = (id: number, bytes = 0) =>
 
 function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}, sliceItemsMax?: number) {
   const timers: (() => void)[] = [];
-  const calls = new Map<number, Call & { resolve(reply: object | null): void }>();
-  const handle = (_: unknown, call: Call) =>
+  const calls = new Map<number, KafkaCall & { resolve(reply: object | null): void }>();
+  const handle = (_: unknown, call: KafkaCall) =>
     new Promise<object | null>((resolve) =>
       calls.set(Number(call.caller.origin.requestId), { ...call, resolve }),
     );

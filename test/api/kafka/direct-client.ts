@@ -4,7 +4,7 @@
 import { SIM_PACKING } from "../../../sim/clients/sim-packing.ts";
 import { usualVersionOf } from "../../../sim/programs/kafka/usual-version.ts";
 import { scramKeys } from "../../../src/adapters/kafka/users.ts";
-import { type Call, Disconnect } from "../../../src/api/kafka/broker/handler.ts";
+import { Disconnect, type KafkaCall } from "../../../src/api/kafka/broker/handler.ts";
 import { HANDLERS } from "../../../src/api/kafka/broker/handlers.ts";
 import { BatchChecks } from "../../../src/api/kafka/broker/records/batch-checks.ts";
 import {
@@ -72,7 +72,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     const header = { version, correlationId: 1, clientId: "app" };
     const reader = new Reader(unframed(encodeRequest(api, header, request)));
     readRequestHeader(reader);
-    const call: Partial<Call> = {
+    const call: Partial<KafkaCall> = {
       ...header,
       ...context,
       caller: overTls(subject),
@@ -88,7 +88,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     const handler = HANDLERS.find((each) => each.api === api);
     const { slices } = service;
     const reading = slices.run(readRequestInSteps(reader, api, version));
-    const reply = await run(andThen(reading, (read) => handler?.handle(read, call as Call)));
+    const reply = await run(andThen(reading, (read) => handler?.handle(read, call as KafkaCall)));
     call.responses?.release();
     if (reply instanceof Disconnect) throw new Disconnected(reply.why);
     const { parts } = await slices.run(encodeResponseInSteps(api, header, reply));

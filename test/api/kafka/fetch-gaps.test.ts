@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
-import type { Call, Handler } from "../../../src/api/kafka/broker/handler.ts";
+import type { ApiHandler, KafkaCall } from "../../../src/api/kafka/broker/handler.ts";
 import {
   ConnectionReads,
   readRoom,
@@ -76,8 +76,8 @@ async function fetchBatch(fetchOffset: number, version: number): Promise<Buffer>
     version,
     caller: new Caller("root"),
     packing: REAL_PACKING,
-  } as Call;
-  const { responses } = (await (FETCH_HANDLERS[0] as Handler).handle(
+  } as KafkaCall;
+  const { responses } = (await (FETCH_HANDLERS[0] as ApiHandler).handle(
     request as never,
     call,
   )) as ResponseOf<typeof Fetch>;

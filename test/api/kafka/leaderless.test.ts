@@ -1,7 +1,7 @@
 // What a member without a leader answers in place of closing the connection.
 
 import { expect, test } from "vitest";
-import type { Call } from "../../../src/api/kafka/broker/handler.ts";
+import type { KafkaCall } from "../../../src/api/kafka/broker/handler.ts";
 import { responseWithoutLeader } from "../../../src/api/kafka/broker/leaderless.ts";
 import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
 import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
@@ -12,11 +12,11 @@ import { errorsIn } from "./raw-client.ts";
 const ORDERS = { topics: [{ name: "orders" }] };
 
 /** A call at n1, `ms` after its leader n2 went down. */
-function callAfter(ms: number, software = "kafka-python 3.0.13", clientId = "billing"): Call {
+function callAfter(ms: number, software = "kafka-python 3.0.13", clientId = "billing"): KafkaCall {
   const members = ["n1", "n2"].map((id) => ({ id, kafkaAddress: `${id}:9092` }));
   let status: object = { state: "serving", leader: "n2", members };
   let now = 0;
-  const sources = { service: { status: () => status }, clock: { now: () => now } } as Call;
+  const sources = { service: { status: () => status }, clock: { now: () => now } } as KafkaCall;
   const history = new StatusHistory(sources);
   history.update();
   status = { ...status, leader: null, members: members.slice(0, 1) };

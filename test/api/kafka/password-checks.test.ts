@@ -2,10 +2,10 @@
 
 import { expect, test } from "vitest";
 import { Sasl } from "../../../src/adapters/kafka/sasl.ts";
-import { type Credentials, deriveCredential } from "../../../src/adapters/kafka/users.ts";
+import { deriveCredential, type ScramCredentials } from "../../../src/adapters/kafka/users.ts";
 
 async function saslWith(...names: string[]) {
-  const users = new Map<string, Credentials>();
+  const users = new Map<string, ScramCredentials>();
   for (const name of names)
     users.set(name, {
       "SCRAM-SHA-512": await deriveCredential("SCRAM-SHA-512", "right", undefined, 1),

@@ -10,7 +10,7 @@ import {
   recordsOfBatch,
 } from "../../../src/api/proto/cairn-read.ts";
 import type { BackupResponse, QueryRequest } from "../../../src/api/proto/generated/messages.ts";
-import type { AdminChange, ReadRequest } from "../../../src/api/proto/rpc-messages.ts";
+import type { AdminChange, ReadRpcRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { RPC } from "../../../src/api/proto/rpcs.ts";
 import { isFault } from "../../../src/core/base/faults.ts";
 import { encodeBatch } from "../../../src/core/entries/record-batch.ts";
@@ -26,7 +26,7 @@ import {
 } from "./both-sides.ts";
 import { messageType } from "./reference-proto.ts";
 
-const readRequests: fc.Arbitrary<ReadRequest> = fc.record({
+const readRequests: fc.Arbitrary<ReadRpcRequest> = fc.record({
   from: fc.oneof(
     fc.record({ kind: fc.constant("offset" as const), offset: offsets }),
     fc.record({ kind: fc.constant("last" as const), count: offsets }),

@@ -15,7 +15,7 @@ import {
   encodeConsumeResponse,
   encodeProduceResponse,
 } from "../../../src/api/proto/log-v1.ts";
-import type { AppendRequest } from "../../../src/api/proto/rpc-messages.ts";
+import type { AppendRpcRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { rpcStatus, type StatusDetail } from "../../../src/api/proto/rpc-status.ts";
 import { isFault, malformed } from "../../../src/core/base/faults.ts";
 import { cases } from "../../effort.ts";
@@ -115,7 +115,7 @@ describe("cairn.v1", () => {
         const decoded = decodeAppendRequest(theirs);
         if (isFault(decoded)) throw new Error(decoded.what);
         expect(decoded.records.map(plainRecord)).toEqual(want);
-        const numbers = (of: AppendRequest) => {
+        const numbers = (of: AppendRpcRequest) => {
           return { ...of, records: [], gzip: of.gzip === null ? null : plain(of.gzip) };
         };
         expect(numbers({ ...decoded, records: [] })).toEqual(numbers(request));

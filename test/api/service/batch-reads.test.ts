@@ -3,7 +3,7 @@
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
-import type { ReadRequest } from "../../../src/api/proto/rpc-messages.ts";
+import type { ReadRpcRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService } from "../../../src/api/service/log-service.ts";
 import type { Batches, BatchSink } from "../../../src/api/service/reads/batch-reads.ts";
@@ -58,7 +58,7 @@ async function append(...texts: string[]): Promise<void> {
   await service.appends.append(root(), { records, ...none });
 }
 
-function request(rest: Partial<ReadRequest> = {}): ReadRequest {
+function request(rest: Partial<ReadRpcRequest> = {}): ReadRpcRequest {
   const from = { kind: "earliest" } as const;
   return { from, bytesMax: 0, maxWaitMs: 0, consistency: "local", endOffset: null, ...rest };
 }

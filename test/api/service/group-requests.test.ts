@@ -3,7 +3,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { TopicPartition } from "../../../src/api/proto/generated/messages.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
-import type { Membership } from "../../../src/api/service/requests/groups.ts";
+import type { GroupAssignment } from "../../../src/api/service/requests/groups.ts";
 import { connect } from "../../../src/client/client.ts";
 import { isFault } from "../../../src/core/base/faults.ts";
 import { startCluster } from "../../../src/testing/test-cluster.ts";
@@ -26,13 +26,13 @@ async function start() {
       groups.commit(caller, { group, member: "", generation: 0, offsets, forwardOnly: false }),
     );
   };
-  const beat = (caller: Caller, { generation, version }: Membership) =>
+  const beat = (caller: Caller, { generation, version }: GroupAssignment) =>
     run(
       groups.heartbeat(caller, { ...ME, generation, version, released: [], waitMs: 1000 }),
-    ) as Promise<Membership>;
+    ) as Promise<GroupAssignment>;
   const join = async (...wanted: string[]) => {
     const terms = { ...ME, topics: wanted, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 1000 };
-    return beat(root, (await run(groups.join(root, terms))) as Membership);
+    return beat(root, (await run(groups.join(root, terms))) as GroupAssignment);
   };
   const list = (caller: Caller, from: string | null = null, fromPartition: number | null = null) =>
     run(groups.list(caller, { name: "", consistency: "local", from, fromPartition }));

@@ -4,7 +4,7 @@
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
-import type { AppendRequest } from "../../../src/api/proto/rpc-messages.ts";
+import type { AppendRpcRequest } from "../../../src/api/proto/rpc-messages.ts";
 import { ProduceStream } from "../../../src/api/service/appends/produce-stream.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
 import { LogService, type LogServiceOptions } from "../../../src/api/service/log-service.ts";
@@ -62,7 +62,7 @@ beforeEach(() => {
 
 const root = () => new Caller("root");
 const nobody = () => new Caller("nobody");
-const batch = (texts: string[], rest: Partial<AppendRequest> = {}): AppendRequest => ({
+const batch = (texts: string[], rest: Partial<AppendRpcRequest> = {}): AppendRpcRequest => ({
   records: texts.map((value) => ({ value: bytes(value) })),
   gzip: null,
   fencingToken: null,
@@ -147,7 +147,7 @@ describe("root", () => {
     });
   });
 
-  test.each<[string, AppendRequest, Fault]>([
+  test.each<[string, AppendRpcRequest, Fault]>([
     ["an empty batch", batch([]), { code: "malformed", what: naming("records:") }],
     [
       "a sequence without a producer",

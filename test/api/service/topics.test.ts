@@ -4,8 +4,8 @@
 import { beforeEach, expect, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import type {
-  AppendRequest,
-  ReadRequest,
+  AppendRpcRequest,
+  ReadRpcRequest,
   TopicTarget,
 } from "../../../src/api/proto/rpc-messages.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
@@ -58,12 +58,12 @@ function append(topic: TopicTarget, keys: (string | null)[], caller = root) {
   });
   const rest = { gzip: null, producerId: 0, epoch: 0, sequence: 0 };
   const conditions = { expectedEndOffset: null, fencingToken: null };
-  const request: AppendRequest = { records, topic, ...rest, ...conditions };
+  const request: AppendRpcRequest = { records, topic, ...rest, ...conditions };
   return service.appends.append(caller, request);
 }
 
 function read(topic: TopicTarget, caller = root) {
-  const request: ReadRequest = {
+  const request: ReadRpcRequest = {
     from: { kind: "earliest" },
     topic,
     bytesMax: 0,

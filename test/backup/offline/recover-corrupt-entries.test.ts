@@ -11,7 +11,7 @@ import { chooseIndex } from "../../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../../src/adapters/disk/overlay-disk.ts";
 import { OfflineLog } from "../../../src/backup/offline/offline-log.ts";
 import { offlineOptions } from "../../../src/backup/offline/offline-options.ts";
-import { largest, type Part, partsOf } from "../../../src/backup/offline/recover/parts.ts";
+import { type LogPart, largest, partsOf } from "../../../src/backup/offline/recover/parts.ts";
 import { recover } from "../../../src/cli/storage/recover.ts";
 import { EMPTY_BYTES, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../../src/core/base/ids.ts";
@@ -250,7 +250,7 @@ describe("the parts of a log", () => {
     const lacking = entries.filter(({ index }) => indexes.includes(index));
     return partsOf({ start, end, trimmedTo: trimmedTo as Offset }, lacking);
   };
-  const bounds = (parts: readonly Part[]) => parts.map((p) => [p.firstIndex, p.lastIndex]);
+  const bounds = (parts: readonly LogPart[]) => parts.map((p) => [p.firstIndex, p.lastIndex]);
 
   test("are the ranges between missing entries, and none is empty", () => {
     expect(bounds(partsWithout([]))).toEqual([[1, 30]]);
@@ -263,7 +263,7 @@ describe("the parts of a log", () => {
 
   test("are compared by the records that readers may have, and the last one wins", () => {
     const { offset } = entries[19] as Entry;
-    const trimmed = partsWithout([20], offset) as [Part, ...Part[]];
+    const trimmed = partsWithout([20], offset) as [LogPart, ...LogPart[]];
     expect(trimmed[0]).toMatchObject({ startOffset: offset, endOffset: offset });
     expect(largest(trimmed)).toBe(trimmed[1]);
     expect(largest([trimmed[0], trimmed[0]])).toBe(trimmed[0]);

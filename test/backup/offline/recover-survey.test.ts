@@ -4,10 +4,10 @@ import { describe, expect, test } from "vitest";
 import {
   areQuorum,
   canElectLeader,
+  type DirectorySurvey,
   greatest,
   laterTerm,
   possibleLoss,
-  type Survey,
 } from "../../../src/backup/offline/recover/survey.ts";
 import type { LogIndex, MemberId, NodeId, Offset } from "../../../src/core/base/ids.ts";
 import { memberId, membershipOf } from "../../../src/core/entries/cluster-members.ts";
@@ -19,13 +19,19 @@ const membersOf = (names: string) =>
   names.split("").map((name) => ({ id: idOf(name), address: "" }));
 const has = (names: string) => (id: MemberId) => names.split("").map(idOf).includes(id);
 
-function surveyOf(name: string, index: number, of: number, voters = "abc", term = of): Survey {
+function surveyOf(
+  name: string,
+  index: number,
+  of: number,
+  voters = "abc",
+  term = of,
+): DirectorySurvey {
   const nodeName = name as NodeId;
   return {
     directory: name,
     identity: { clusterId: "cd".repeat(16), nodeName, instanceId: instance },
     member: idOf(name),
-    term: term as Survey["term"],
+    term: term as DirectorySurvey["term"],
     end: { index, term: of, endOffset: index - 1, timestamp: 0 } as LogPoint,
     membership: membershipOf(membersOf(voters)),
     startOffset: 0 as Offset,

@@ -13,7 +13,7 @@ import {
   OUR_VERSIONS,
   type PacketMessage,
   type PushPull,
-  type Relay,
+  type RelayMessage,
   type SerfMessage,
   type SerfState,
   type StreamMessage,
@@ -95,7 +95,7 @@ export const serfState: fc.Arbitrary<SerfState> = fc.record({
   queryTime: lamportTime,
 });
 
-const plainSerf: fc.Arbitrary<Relay["message"]> = fc.oneof(
+const plainSerf: fc.Arbitrary<RelayMessage["message"]> = fc.oneof(
   fc.record({
     kind: fc.constant("leave-intent" as const),
     time: lamportTime,

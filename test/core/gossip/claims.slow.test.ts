@@ -14,9 +14,9 @@ import {
   INCARNATION_FIRST_MAX,
   INCARNATION_JUMP_MAX,
   isCredible,
+  type MemberStanding,
   type MemberUpdate,
   mergeBeliefs,
-  type Standing,
 } from "../../../src/core/gossip/swim/claims.ts";
 
 const subject = "n1" as NodeId;
@@ -33,7 +33,7 @@ function alive(incarnation: number, meta: readonly number[] = []): Alive {
   };
 }
 
-function standing(state: Standing["state"], incarnation: number): Standing {
+function standing(state: MemberStanding["state"], incarnation: number): MemberStanding {
   return { state, incarnation: incarnation as Incarnation };
 }
 
@@ -71,7 +71,7 @@ const claims: fc.Arbitrary<MemberUpdate> = fc.oneof(
 const beliefs: fc.Arbitrary<Belief> = fc
   .tuple(announcements, fc.constantFrom("alive", "suspect", "dead", "left"), incarnations)
   .map(([announced, state, incarnation]) => ({
-    standing: standing(state as Standing["state"], incarnation),
+    standing: standing(state as MemberStanding["state"], incarnation),
     announcement: announcementOf(announced),
   }));
 

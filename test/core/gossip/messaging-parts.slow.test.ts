@@ -6,7 +6,7 @@ import { id } from "../../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { type Instant, millis, NEVER } from "../../../src/core/base/ids.ts";
 import { encodeFilter } from "../../../src/core/gossip/codec/query-payloads.ts";
-import type { QueryFilter, UserEvent } from "../../../src/core/gossip/messages.ts";
+import type { QueryFilter, UserEventMessage } from "../../../src/core/gossip/messages.ts";
 import { FILTERS_MAX, matchFilters } from "../../../src/core/gossip/messaging/query-filters.ts";
 import {
   RECENT_BYTES_MAX,
@@ -75,7 +75,7 @@ describe("recent items", () => {
 });
 
 describe("a coalescing window", () => {
-  const event = (name: string, then: number, mark = 0): UserEvent => ({
+  const event = (name: string, then: number, mark = 0): UserEventMessage => ({
     kind: "user-event",
     time: time(then),
     name,

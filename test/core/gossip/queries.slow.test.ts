@@ -20,7 +20,7 @@ import {
   QUERY_NO_BROADCAST,
   type Query,
   type QueryResponse,
-  type Relay,
+  type RelayMessage,
 } from "../../../src/core/gossip/messages.ts";
 import {
   OWN_QUERIES_MAX,
@@ -29,7 +29,7 @@ import {
 import { UNANSWERED_MAX } from "../../../src/core/gossip/messaging/queries.ts";
 import { RECENT_TIMES } from "../../../src/core/gossip/messaging/recent.ts";
 import type {
-  Delivery,
+  GossipDelivery,
   GossipRequestId,
   QueryId,
   Question,
@@ -77,9 +77,9 @@ const relays = (packets: readonly Sent[]) =>
   serfIn(packets).filter(({ message }) => message.kind === "relay");
 const queriesIn = (packets: readonly Sent[]) =>
   ofKind(packets, "user").flatMap(({ message }) => (message.kind === "query" ? [message] : []));
-const receivedQueries = (received: readonly Delivery[]) =>
+const receivedQueries = (received: readonly GossipDelivery[]) =>
   received.flatMap((each) => (each.kind === "query" ? [each] : []));
-const outcome = (received: readonly Delivery[]) =>
+const outcome = (received: readonly GossipDelivery[]) =>
   received.flatMap((each) => {
     if (each.kind === "query-ack") return [`ack ${each.from}`];
     if (each.kind === "query-answer") return [`${each.from}: ${each.payload.length} bytes`];
@@ -333,7 +333,7 @@ describe("relays", () => {
 
   test("forward answers only, and to ourselves without a packet", () => {
     const subject = acquainted(2);
-    const relay = (message: Relay["message"], host: number): Relay => ({
+    const relay = (message: RelayMessage["message"], host: number): RelayMessage => ({
       kind: "relay",
       to: addressOf(host),
       zone: "",

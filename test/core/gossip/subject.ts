@@ -25,7 +25,7 @@ import {
 } from "../../../src/core/gossip/messages.ts";
 import type {
   DropReason,
-  GossipEvent,
+  GossipInput,
   GossipOptions,
   GossipOutput,
 } from "../../../src/core/gossip/protocol.ts";
@@ -57,7 +57,7 @@ export class Subject {
     this.gossip = new Gossip(optionsOf("n0", 100, more), this.now);
   }
 
-  step(event: GossipEvent): GossipOutput {
+  step(event: GossipInput): GossipOutput {
     this.gossip.step(this.now, event);
     this.output = this.gossip.takeOutput() ?? NOTHING;
     return this.output;

@@ -8,10 +8,10 @@ import { millis, type StreamId } from "../../../src/core/base/ids.ts";
 import { encodeMessage } from "../../../src/core/gossip/codec/message-codec.ts";
 import { encodeSerf } from "../../../src/core/gossip/codec/serf-codec.ts";
 import { encodeStream } from "../../../src/core/gossip/codec/stream-codec.ts";
-import type { SerfState, UserEvent } from "../../../src/core/gossip/messages.ts";
+import type { SerfState, UserEventMessage } from "../../../src/core/gossip/messages.ts";
 import { RECENT_PER_TIME_MAX, RECENT_TIMES } from "../../../src/core/gossip/messaging/recent.ts";
 import { USER_EVENT_BYTES_MAX } from "../../../src/core/gossip/messaging/user-events.ts";
-import type { Delivery, GossipRequestId } from "../../../src/core/gossip/protocol.ts";
+import type { GossipDelivery, GossipRequestId } from "../../../src/core/gossip/protocol.ts";
 import {
   acquainted,
   alive,
@@ -26,7 +26,11 @@ import {
 import { bytesOf, hexOf, vectors } from "./vectors.ts";
 
 const bytes = (text: string) => freeze(encodeUtf8(text));
-const event = (name: string, then: number, more: Partial<UserEvent> = {}): UserEvent => ({
+const event = (
+  name: string,
+  then: number,
+  more: Partial<UserEventMessage> = {},
+): UserEventMessage => ({
   kind: "user-event",
   time: time(then),
   name,
@@ -34,7 +38,7 @@ const event = (name: string, then: number, more: Partial<UserEvent> = {}): UserE
   coalesce: false,
   ...more,
 });
-const eventsIn = (received: readonly Delivery[]) =>
+const eventsIn = (received: readonly GossipDelivery[]) =>
   received.flatMap((each) => (each.kind === "user-event" ? [`${each.name} t${each.time}`] : []));
 const passed = (packets: readonly Sent[]) =>
   ofKind(packets, "user").flatMap(({ message }) =>
@@ -100,7 +104,7 @@ describe("a user event of another member", () => {
   test("is identified by its time, name and payload", () => {
     const subject = acquainted(1);
     const seen: string[] = [];
-    const hear = (message: UserEvent) => {
+    const hear = (message: UserEventMessage) => {
       subject.receiveSerf(1, message);
       seen.push(...eventsIn(subject.output.deliveries));
     };

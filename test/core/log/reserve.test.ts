@@ -5,12 +5,12 @@ import { pointAt } from "../../../sim/fuzzers/log/log-model.ts";
 import { NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { DiskSpace } from "../../../src/core/log/disk-space.ts";
-import { DiskError, Gate } from "../../../src/core/log/flow.ts";
+import { DiskError, FlowGate } from "../../../src/core/log/flow.ts";
 
 test.each(["succeeds", "fails"])("no new reserve takes the room of slow work that %s", (end) => {
   const space = new DiskSpace(4096, 4096);
   const full = new DiskError({ code: "disk-full" }, true);
-  const slowRead = new Gate();
+  const slowRead = new FlowGate();
   const flow = space.withReserve(function* () {
     if (space.reserve.isWhole) throw full;
     yield slowRead;

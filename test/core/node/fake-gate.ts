@@ -1,4 +1,4 @@
-import { Gate } from "../../../src/core/node/gate.ts";
+import { ProposalGate } from "../../../src/core/node/gate.ts";
 
 interface Fake {
   readonly raft: object | null;
@@ -8,8 +8,8 @@ interface Fake {
 }
 
 /** The real gate before a fake replica, which has no events and takes a proposal unless it says false. */
-export function gateOf(fake: Fake): Gate {
-  return new Gate({
+export function gateOf(fake: Fake): ProposalGate {
+  return new ProposalGate({
     get raft() {
       return fake.raft;
     },

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type Instant, millis } from "../../../src/core/base/ids.ts";
 import type { SettingChanges } from "../../../src/core/entries/cluster-settings.ts";
 import type { Draft } from "../../../src/core/entries/entry.ts";
-import { Gate } from "../../../src/core/node/gate.ts";
+import { ProposalGate } from "../../../src/core/node/gate.ts";
 import { ObjectKeep } from "../../../src/core/node/settings/object-keep.ts";
 import { Cluster, type Member } from "./cluster.ts";
 
@@ -62,7 +62,7 @@ test("a lower need applies after two days, and no need changes nothing", () => {
   };
   const options = { offloadTo: "store", electionTimeoutMax: millis(300) };
   let needMs: number | null = null;
-  const gate = new Gate(replica as never);
+  const gate = new ProposalGate(replica as never);
   const context = { replica, gate, options, output: { notice: () => undefined } };
   const duty = new ObjectKeep(context as never, { highest: () => needMs } as never);
   const advance = (days: number, needDays: number | null) => {

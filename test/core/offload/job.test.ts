@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Instant } from "../../../src/core/base/ids.ts";
-import { Job } from "../../../src/core/node/offload/job.ts";
+import { OffloadJob } from "../../../src/core/node/offload/job.ts";
 import { Problem } from "../../../src/core/node/offload/problem.ts";
 
 test.each([
@@ -18,7 +18,7 @@ test.each([
     duties: { wake: () => undefined },
     now: () => now,
   };
-  const job = new Job(context as never, "uploads", () => {
+  const job = new OffloadJob(context as never, "uploads", () => {
     throw new Problem("the log takes no entries now");
   });
   job.schedule(now);

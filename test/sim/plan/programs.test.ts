@@ -5,7 +5,7 @@ import type { Stage } from "../../../sim/observe/observer.ts";
 import { planOf } from "../../../sim/plan/plan.ts";
 import { FENCED_TOPIC } from "../../../sim/plan/programs.ts";
 import { runPlanAsync } from "../../../sim/run-async.ts";
-import { Session } from "../../../src/api/kafka/broker/session.ts";
+import { KafkaSession } from "../../../src/api/kafka/broker/session.ts";
 import { Access } from "../../../src/api/service/access.ts";
 import { CursorRequests } from "../../../src/api/service/requests/cursors.ts";
 import { TopicRequests } from "../../../src/api/service/requests/topics.ts";
@@ -44,7 +44,7 @@ test("kafka-logins logs in, and notices an accepted guess and an open door", asy
   const decide = vi.spyOn(Access.prototype, "decide").mockReturnValue("allowed");
   expect((await run("kafka-logins")).property).toBe("refusal-due");
   decide.mockRestore();
-  vi.spyOn(Session.prototype, "authenticate").mockResolvedValue({});
+  vi.spyOn(KafkaSession.prototype, "authenticate").mockResolvedValue({});
   expect((await run("kafka-logins")).property).toBe("refusal-due");
 });
 

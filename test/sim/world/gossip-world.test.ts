@@ -5,13 +5,13 @@ import { describe, expect, test } from "vitest";
 import { GossipWorld, USUAL_NETWORK } from "../../../sim/cluster/gossip-world.ts";
 import { withDeterminismGuard } from "../../../sim/observe/determinism-guard.ts";
 import type { GossipNetworkProfile } from "../../../sim/world/sim-gossip-network.ts";
-import { Membership } from "../../../src/api/gossip-host/membership-api.ts";
+import { GossipMembership } from "../../../src/api/gossip-host/membership-api.ts";
 import { describeAddress } from "../../../src/core/base/address.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 
 interface Fleet {
   readonly world: GossipWorld;
-  readonly members: Map<string, Membership>;
+  readonly members: Map<string, GossipMembership>;
   readonly packets: Hash;
   packetCount: number;
 }
@@ -42,9 +42,9 @@ function makeFleet(
   return fleet;
 }
 
-function seat({ world, members }: Fleet, name: string): Membership {
+function seat({ world, members }: Fleet, name: string): GossipMembership {
   const { ports } = world.seat(name);
-  const member = new Membership({ nodeName: name, tags: { name } }, ports);
+  const member = new GossipMembership({ nodeName: name, tags: { name } }, ports);
   members.set(name, member);
   return member;
 }

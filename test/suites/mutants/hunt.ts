@@ -4,7 +4,7 @@
 
 import { type Print, UsageError } from "../../../sim/commands/command-line.ts";
 import type { Profile } from "../../../sim/plan/profiles.ts";
-import { Progress } from "../../../src/terminal/terminal.ts";
+import { ProgressBar } from "../../../src/terminal/terminal.ts";
 import { buildSwitched } from "./build.ts";
 import { type Edit, isStale } from "./mutant.ts";
 import type { Kill } from "./seed-runner.ts";
@@ -35,7 +35,7 @@ export async function hunt(
   profile: Profile,
   print: Print,
 ): Promise<HuntResult> {
-  const progress = new Progress("seeds", attempts.length);
+  const progress = new ProgressBar("seeds", attempts.length);
   const printRow = (name: string, result: string) => {
     progress.stop();
     print(`${name.padEnd(52)} ${result}`);

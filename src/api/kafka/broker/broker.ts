@@ -9,7 +9,7 @@ import {
   type Shared,
   type Transport,
 } from "./connection.ts";
-import type { BrokerContext, Handler } from "./handler.ts";
+import type { ApiHandler, BrokerContext } from "./handler.ts";
 import { HANDLERS } from "./handlers.ts";
 import { type Listener, SOLE_LISTENER } from "./listener.ts";
 import { readRoom } from "./records/connection-reads.ts";
@@ -26,7 +26,7 @@ export class Broker {
     context: BrokerContext,
     limits: BrokerLimits,
     ports: BrokerPorts,
-    handlers: readonly Handler[] = HANDLERS,
+    handlers: readonly ApiHandler[] = HANDLERS,
   ) {
     this.#shared = {
       ...ports,

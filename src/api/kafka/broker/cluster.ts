@@ -10,7 +10,7 @@ import { type Founding, inheritedDigits } from "../../../core/entries/founding.t
 import { isUnfinished, type TopicInfo } from "../../../core/entries/topics.ts";
 import type { NodeStatus } from "../../../core/ports/client-requests.ts";
 import { followersOfFranz, isLibrdkafka } from "./client-kinds.ts";
-import { type Call, Disconnect } from "./handler.ts";
+import { Disconnect, type KafkaCall } from "./handler.ts";
 import { addressOn, type Listener, SOLE_LISTENER } from "./listener.ts";
 
 /** Longer than an election, and shorter than the timeouts of clients. */
@@ -59,7 +59,7 @@ export async function currentCluster({
   after,
   listener,
   history,
-}: Call): Promise<Cluster | Disconnect> {
+}: KafkaCall): Promise<Cluster | Disconnect> {
   const deadline = deadlineForLeader({ clock, history });
   for (
     let within = (deadline - clock.now()) as Micros;
@@ -76,7 +76,7 @@ export async function currentCluster({
 }
 
 /** Null once this member knows a leader. It sends the node no request, so it needs no login. */
-export async function awaitLeader(call: Call): Promise<Disconnect | null> {
+export async function awaitLeader(call: KafkaCall): Promise<Disconnect | null> {
   const deadline = deadlineForLeader(call);
   while (call.history.leaderlessSince() !== null) {
     if (call.clock.now() >= deadline || call.caller.isGone) return new Disconnect(NO_LEADER);
@@ -85,14 +85,14 @@ export async function awaitLeader(call: Call): Promise<Disconnect | null> {
   return null;
 }
 
-function deadlineForLeader({ clock, history }: Pick<Call, "clock" | "history">): number {
+function deadlineForLeader({ clock, history }: Pick<KafkaCall, "clock" | "history">): number {
   const now = clock.now();
   return Math.max((history.leaderlessSince() ?? now) + CATCH_UP, now + CATCH_UP_ALONE);
 }
 
 /** The brokers that this client should know. client-kinds.ts says why that differs. */
 export function brokersFor(
-  call: Call,
+  call: KafkaCall,
   { brokers, leader, liveReplicas }: Cluster,
 ): readonly BrokerAddress[] {
   if (!isLibrdkafka(call)) {
@@ -163,7 +163,7 @@ export function numberOfTopicId(topicId: string): number {
   return Number.parseInt(topicId.slice(18), 16);
 }
 
-export interface Catalogue {
+export interface TopicCatalogue {
   readonly cluster: Cluster;
   /** By name, whatever the client's rights. */
   readonly topics: ReadonlyMap<string, TopicInfo>;
@@ -173,9 +173,9 @@ export interface Catalogue {
 
 /** The current cluster with the topics that have these names or ids; with all for null. */
 export async function currentTopics(
-  call: Call,
+  call: KafkaCall,
   keys: Iterable<string | number> | null,
-): Promise<Catalogue | Disconnect> {
+): Promise<TopicCatalogue | Disconnect> {
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;
   const found = await call.service.topics.read(call.caller, keys);
@@ -183,10 +183,10 @@ export async function currentTopics(
 }
 
 export async function buildCatalogue(
-  { service }: Call,
+  { service }: KafkaCall,
   cluster: Cluster,
   found: readonly TopicInfo[],
-): Promise<Catalogue> {
+): Promise<TopicCatalogue> {
   const topics = new Map<string, TopicInfo>();
   const unfinished = new Map<string, TopicInfo>();
   await service.slices.each(found, (topic) =>
@@ -196,8 +196,8 @@ export async function buildCatalogue(
 }
 
 export async function topicsById(
-  { service }: Call,
-  { cluster, topics }: Catalogue,
+  { service }: KafkaCall,
+  { cluster, topics }: TopicCatalogue,
 ): Promise<ReadonlyMap<string, TopicInfo>> {
   const { formerId } = cluster;
   const byId = new Map<string, TopicInfo>();

@@ -18,8 +18,8 @@ import {
 import type { Api } from "../protocol/schema.ts";
 import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
 import { Frames } from "./frames.ts";
-import type { Call } from "./handler.ts";
-import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
+import type { KafkaCall } from "./handler.ts";
+import { type ApiHandler, type BrokerContext, Disconnect } from "./handler.ts";
 import { responseWithoutLeader } from "./leaderless.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
@@ -29,7 +29,7 @@ import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
 import { RightUnknown } from "./rights.ts";
-import { Session, versionsOf } from "./session.ts";
+import { KafkaSession, versionsOf } from "./session.ts";
 import type { StatusHistory } from "./status-history.ts";
 import type { RequestUploads, Upload } from "./uploads.ts";
 
@@ -91,7 +91,7 @@ export interface BrokerPorts {
 export interface Shared extends BrokerPorts {
   readonly context: BrokerContext;
   readonly limits: ConnectionLimits;
-  readonly handlers: ReadonlyMap<number, Handler>;
+  readonly handlers: ReadonlyMap<number, ApiHandler>;
   readonly uploads: RequestUploads;
   readonly catchUps: CatchUps;
   readonly history: StatusHistory;
@@ -119,7 +119,7 @@ export class Connection {
   readonly #client: Client;
   readonly #transport: Transport;
   readonly #listener: Listener;
-  readonly #session: Session;
+  readonly #session: KafkaSession;
   readonly #frames = new Frames();
   readonly #running: Running[] = [];
   readonly #unstored = new UnstoredBatches();
@@ -148,7 +148,7 @@ export class Connection {
     this.#transport = transport;
     this.#listener = listener;
     const passwords = listener.hasSasl ? shared.passwords : null;
-    this.#session = new Session(client, passwords, shared.handlers);
+    this.#session = new KafkaSession(client, passwords, shared.handlers);
     this.#checks = new BatchChecks(shared.context, this.#advance);
     this.#rackReads = new RackReads(shared.catchUps);
     this.#reads = new ConnectionReads(shared.context, shared.readRoom);
@@ -330,7 +330,11 @@ export class Connection {
     return true;
   }
 
-  async #run(frame: Uint8Array, handler: Handler | undefined, running: Running): Promise<Outcome> {
+  async #run(
+    frame: Uint8Array,
+    handler: ApiHandler | undefined,
+    running: Running,
+  ): Promise<Outcome> {
     const { subject } = this.#session;
     const { slices } = this.#shared.context.service;
     let ended: ReturnType<RequestWatcher> | undefined;
@@ -356,7 +360,7 @@ export class Connection {
       running.caller = caller;
       const reading = slices.run(readRequestInSteps(reader, api, version));
       const request = reading instanceof Promise ? await reading : reading;
-      const call: Call = {
+      const call: KafkaCall = {
         version,
         clientId,
         software: this.#session.software,

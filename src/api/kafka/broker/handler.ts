@@ -46,7 +46,7 @@ export interface BrokerContext {
 }
 
 /** One request. */
-export interface Call extends BrokerContext {
+export interface KafkaCall extends BrokerContext {
   readonly version: number;
   readonly clientId: string;
   readonly clientHost: string;
@@ -77,32 +77,33 @@ export class Disconnect {
 /** Null: the client expects no response. */
 export type Reply<Of extends Api> = ResponseOf<Of> | Disconnect | null;
 
-export interface Handler<Of extends Api = Api> {
+export interface ApiHandler<Of extends Api = Api> {
   readonly api: Of;
   /**
    * Most requests of a connection run one at a time. Consecutive pipelined ones begin in order
    * without waiting for each other, and are not cancelled when the connection closes.
    */
   readonly isPipelined: boolean;
-  handle(request: RequestOf<Of>, call: Call): Reply<Of> | Promise<Reply<Of>>;
+  handle(request: RequestOf<Of>, call: KafkaCall): Reply<Of> | Promise<Reply<Of>>;
 }
 
-export type Answer<Response> = Response | Disconnect | null | Promise<Response | Disconnect | null>;
+export type HandlerAnswer<Response> =
+  Response | Disconnect | null | Promise<Response | Disconnect | null>;
 
 /** Passes to `handle` what the client may ask, and refuses the rest. See rights.ts. */
 export type Right<Request, Response> = (
   request: Request,
-  call: Call,
-  handle: (request: Request, call: Call) => Answer<Response>,
-) => Answer<Response>;
+  call: KafkaCall,
+  handle: (request: Request, call: KafkaCall) => HandlerAnswer<Response>,
+) => HandlerAnswer<Response>;
 
 export type RightOf<Of extends Api> = Right<RequestOf<Of>, ResponseOf<Of>>;
 
 export function serve<Of extends Api>(
   api: Of,
   right: NoInfer<RightOf<Of>>,
-  handle: Handler<Of>["handle"],
+  handle: ApiHandler<Of>["handle"],
   { isPipelined } = { isPipelined: false },
-): Handler {
+): ApiHandler {
   return { api, handle: (request, call) => right(request, call, handle), isPipelined };
 }

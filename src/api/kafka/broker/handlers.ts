@@ -15,7 +15,7 @@ import { CONSUMER_PROTOCOL_HANDLERS } from "./groups/consumer-protocol.ts";
 import { FIND_COORDINATOR } from "./groups/coordinator.ts";
 import { MEMBERSHIP_HANDLERS } from "./groups/membership.ts";
 import { GROUP_OFFSET_HANDLERS } from "./groups/offsets.ts";
-import type { Handler } from "./handler.ts";
+import type { ApiHandler } from "./handler.ts";
 import { METADATA_HANDLERS } from "./metadata.ts";
 import { FETCH_HANDLERS } from "./records/fetch.ts";
 import { OFFSET_HANDLERS } from "./records/offsets.ts";
@@ -23,7 +23,7 @@ import { PRODUCE_HANDLERS } from "./records/produce.ts";
 import { TRANSACTION_ADMIN_HANDLERS } from "./transactions/administration.ts";
 import { TRANSACTION_HANDLERS } from "./transactions/producers.ts";
 
-export const HANDLERS: readonly Handler[] = [
+export const HANDLERS: readonly ApiHandler[] = [
   ...PRODUCE_HANDLERS,
   ...FETCH_HANDLERS,
   ...OFFSET_HANDLERS,

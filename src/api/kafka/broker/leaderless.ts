@@ -9,13 +9,13 @@ import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
 import { mayBePythonConsumer } from "./client-kinds.ts";
 import { CATCH_UP, clusterOf } from "./cluster.ts";
 import { NO_COORDINATOR } from "./groups/coordinator.ts";
-import type { Call } from "./handler.ts";
+import type { KafkaCall } from "./handler.ts";
 
 /** Null if the usual handling applies. The response names only brokers, so it needs no right. */
 export function responseWithoutLeader(
   api: Api,
   request: unknown,
-  call: Call,
+  call: KafkaCall,
   hasWaited = false,
 ): object | null {
   if (api !== Metadata && api !== FindCoordinator) return null;

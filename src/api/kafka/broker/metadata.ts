@@ -11,7 +11,7 @@ import {
   validateTopicName,
 } from "../../../core/entries/topics.ts";
 import { clusterNeed, topicNeed } from "../../service/access.ts";
-import type { TopicPage } from "../../service/requests/topics.ts";
+import type { TopicListing } from "../../service/requests/topics.ts";
 import { DescribeCluster, DescribeTopicPartitions, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import {
@@ -27,16 +27,16 @@ import { mayBeKafkajs } from "./client-kinds.ts";
 import {
   brokersFor,
   buildCatalogue,
-  type Catalogue,
   type Cluster,
   currentCluster,
   currentTopics,
   NO_TOPICS,
   numberOfTopicId,
+  type TopicCatalogue,
   topicIdOf,
   topicsById,
 } from "./cluster.ts";
-import { type Call, Disconnect, type Handler, type Reply, serve } from "./handler.ts";
+import { type ApiHandler, Disconnect, type KafkaCall, type Reply, serve } from "./handler.ts";
 import {
   authorizedOperations,
   denialOfTopic,
@@ -53,7 +53,7 @@ const CREATIONS_MAX = 100;
 const PAGE_PARTITIONS_MAX = 2000;
 const [BROKERS, CONTROLLERS] = [1, 2];
 
-export const METADATA_HANDLERS: readonly Handler[] = [
+export const METADATA_HANDLERS: readonly ApiHandler[] = [
   serve(Metadata, forTopicsFound(), metadata),
   serve(DescribeTopicPartitions, forTopicsFound(), describePartitions),
   serve(DescribeCluster, forAnyone(), describeCluster),
@@ -61,7 +61,7 @@ export const METADATA_HANDLERS: readonly Handler[] = [
 
 async function metadata(
   request: RequestOf<typeof Metadata>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof Metadata>> {
   // In version 0 an empty list means all topics.
   const asked = call.version === 0 && request.topics?.length === 0 ? null : request.topics;
@@ -132,8 +132,8 @@ async function metadata(
 /** Resolves with the topics that were missing and that the client may create, now or at a retry. */
 async function createMissing(
   names: Iterable<string>,
-  { topics, unfinished }: Catalogue,
-  call: Call,
+  { topics, unfinished }: TopicCatalogue,
+  call: KafkaCall,
 ): Promise<Set<string>> {
   const missing = new Set<string>();
   await call.service.slices.each(names, (name) => {
@@ -166,7 +166,7 @@ type PageRequest = RequestOf<typeof DescribeTopicPartitions>;
 /** A page begins at the request's cursor, and ends in the middle of a topic if that is too long. */
 async function describePartitions(
   request: PageRequest,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeTopicPartitions>> {
   const { topics: asked, cursor } = request;
   const { slices, topics: service } = call.service;
@@ -189,7 +189,7 @@ async function describePartitions(
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;
   for (let from: string | null = first; from !== null && !page.isFull;) {
-    const read: TopicPage | Fault = await service.readPage(call.caller, from);
+    const read: TopicListing | Fault = await service.readPage(call.caller, from);
     if (isFault(read)) return NO_TOPICS;
     const known = await buildCatalogue(call, cluster, read.topics);
     await slices.each(
@@ -206,13 +206,13 @@ async function describePartitions(
  * their names.
  */
 class PartitionPage {
-  readonly #call: Call;
+  readonly #call: KafkaCall;
   readonly #cursor: PageRequest["cursor"];
   readonly #topics: Item<ResponseOf<typeof DescribeTopicPartitions>["topics"]>[] = [];
   #room: number;
   #nextCursor: { topicName: string; partitionIndex?: number } | null = null;
 
-  constructor({ responsePartitionLimit, cursor }: PageRequest, call: Call) {
+  constructor({ responsePartitionLimit, cursor }: PageRequest, call: KafkaCall) {
     this.#call = call;
     this.#cursor = cursor;
     this.#room = Math.max(1, Math.min(responsePartitionLimit, PAGE_PARTITIONS_MAX));
@@ -226,7 +226,7 @@ class PartitionPage {
     return { topics: this.#topics, nextCursor: this.#nextCursor };
   }
 
-  add(name: string, { cluster, topics: known }: Catalogue): void {
+  add(name: string, { cluster, topics: known }: TopicCatalogue): void {
     if (this.isFull) return;
     const call = this.#call;
     const topic = known.get(name);
@@ -285,17 +285,17 @@ function nameTopic(cluster: Cluster, topic: TopicInfo) {
   return { name, topicId: topicIdOf(cluster, topic), isInternal: isInternal(name) };
 }
 
-function topicOperations(name: string, call: Call): number {
+function topicOperations(name: string, call: KafkaCall): number {
   return authorizedOperations(call, "topic", (operation) => topicNeed(name, operation));
 }
 
-function clusterOperations(call: Call): number {
+function clusterOperations(call: KafkaCall): number {
   return authorizedOperations(call, "cluster", clusterNeed);
 }
 
 async function describeCluster(
   { endpointType, includeClusterAuthorizedOperations }: RequestOf<typeof DescribeCluster>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeCluster>> {
   if (endpointType !== BROKERS) {
     const errorCode =

@@ -9,7 +9,7 @@
 import type { InitProducerId } from "../protocol/record-apis.ts";
 import type { RequestOf } from "../protocol/schema.ts";
 import { mayBeKafkajs } from "./client-kinds.ts";
-import type { Call } from "./handler.ts";
+import type { KafkaCall } from "./handler.ts";
 
 const KAFKAJS_MIN = 2 ** 52;
 const ORDINARY_MIN = 2 ** 51;
@@ -18,7 +18,7 @@ const LOW_BITS = 2 ** 32;
 
 export function drawProducerId(
   { transactionalId, transactionTimeoutMs }: RequestOf<typeof InitProducerId>,
-  call: Call,
+  call: KafkaCall,
 ): number {
   // Sarama uses the versions of kafkajs, but sends a timeout only with a transactional id.
   const mayBeSarama = transactionTimeoutMs <= 0 && call.clientId !== "kafkajs";

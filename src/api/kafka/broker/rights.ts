@@ -17,7 +17,7 @@ import { statusOf } from "../../service/fault-status.ts";
 import { andThen } from "../../service/slices.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import { type KafkaFault, type Result, refused } from "./errors.ts";
-import { type Answer, type Call, Disconnect, type Right } from "./handler.ts";
+import { Disconnect, type HandlerAnswer, type KafkaCall, type Right } from "./handler.ts";
 
 /** Null if the client has the right. The audit log records a denial. */
 export type Denial = KafkaFault | null;
@@ -33,13 +33,13 @@ export class RightUnknown extends Error {
 }
 
 /** Whether the client has the right, without a record in the audit log. Throws RightUnknown. */
-export function allows({ service, caller }: Call, need: Need): boolean {
+export function allows({ service, caller }: KafkaCall, need: Need): boolean {
   const decision = service.access.decide(caller, need);
   if (typeof decision !== "string") throw new RightUnknown(decision);
   return decision === "allowed";
 }
 
-export function maySee(call: Call, topic: string): boolean {
+export function maySee(call: KafkaCall, topic: string): boolean {
   return allows(call, topicNeed(topic, "describe"));
 }
 
@@ -49,7 +49,7 @@ function denial(errorCode: number, fault: Fault | null): Denial {
 }
 
 export function denialOfTopic(
-  { service: { access }, caller }: Call,
+  { service: { access }, caller }: KafkaCall,
   name: string,
   operation: OperationOn<"topic">,
 ): Denial {
@@ -58,7 +58,7 @@ export function denialOfTopic(
 }
 
 /** The first of these topics that the client may not see. Fetches and commits need `read` themselves. */
-export function denialOfSubscription(call: Call, names: Iterable<string>): Denial {
+export function denialOfSubscription(call: KafkaCall, names: Iterable<string>): Denial {
   for (const name of names) {
     const denied = denialOfTopic(call, name, "describe");
     if (denied !== null) return denied;
@@ -68,7 +68,7 @@ export function denialOfSubscription(call: Call, names: Iterable<string>): Denia
 
 /** No client may use a name that a group cannot have. */
 export function denialOfGroup(
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   name: string,
   operation?: OperationOn<"group">,
 ): Denial {
@@ -81,7 +81,7 @@ export function denialOfGroup(
 }
 
 export function denialOfTransaction(
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   id: string,
   operation?: OperationOn<"transaction">,
 ): Denial {
@@ -90,7 +90,7 @@ export function denialOfTransaction(
 }
 
 export function denialOfCluster(
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   need: OperationOn<"cluster"> | Need,
 ): Denial {
   const fault = service.access.refusal(caller, typeof need === "string" ? clusterNeed(need) : need);
@@ -99,7 +99,7 @@ export function denialOfCluster(
 
 /** The operations that the client may do, as the bits of Kafka's codes. */
 export function authorizedOperations<Type extends "topic" | "group" | "cluster">(
-  call: Call,
+  call: KafkaCall,
   type: Type,
   needOf: (operation: OperationOn<Type>) => Need,
 ): number {
@@ -109,7 +109,7 @@ export function authorizedOperations<Type extends "topic" | "group" | "cluster">
 }
 
 /** The denial of a request that names one group. */
-export function ofGroup({ groupId }: { readonly groupId: string }, call: Call): Denial {
+export function ofGroup({ groupId }: { readonly groupId: string }, call: KafkaCall): Denial {
   return denialOfGroup(call, groupId);
 }
 
@@ -126,8 +126,12 @@ export const forTopicsFound: typeof forAnyone = forAnyone;
 
 /** One denial refuses the whole request. */
 export function forRequest<Request, Response>(
-  check: (request: NoInfer<Request>, call: Call) => Denial,
-  refuse: (request: NoInfer<Request>, denied: Result, call: Call) => NoInfer<Response> | Disconnect,
+  check: (request: NoInfer<Request>, call: KafkaCall) => Denial,
+  refuse: (
+    request: NoInfer<Request>,
+    denied: Result,
+    call: KafkaCall,
+  ) => NoInfer<Response> | Disconnect,
 ): Right<Request, Response> {
   return (request, call, handle) => {
     const denied = check(request, call);
@@ -152,8 +156,12 @@ type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never;
 /** Each item of the request's list `asked` needs a right, and has a result in the list `answered`. */
 export function forEach<Request, Response, In extends keyof Request, Out extends keyof Response>(
   [asked, answered]: readonly [In, Out],
-  check: (item: ItemOf<Request[In]>, call: Call, request: NoInfer<Request>) => Denial,
-  refuse: (item: ItemOf<Request[In]>, denied: Result, call: Call) => NoInfer<ItemOf<Response[Out]>>,
+  check: (item: ItemOf<Request[In]>, call: KafkaCall, request: NoInfer<Request>) => Denial,
+  refuse: (
+    item: ItemOf<Request[In]>,
+    denied: Result,
+    call: KafkaCall,
+  ) => NoInfer<ItemOf<Response[Out]>>,
 ): Right<Request, Response> {
   return (request, call, handle) => {
     const items = request[asked] as ItemOf<Request[In]>[];
@@ -163,7 +171,7 @@ export function forEach<Request, Response, In extends keyof Request, Out extends
       if (denied === null) allowed.push(item);
       else refusals.push(refuse(item, denied, call));
     };
-    const answer = (): Answer<Response> =>
+    const answer = (): HandlerAnswer<Response> =>
       refusals.length === 0
         ? handle(request, call)
         : withList(handle({ ...request, [asked]: allowed }, call), answered, (results) =>
@@ -176,7 +184,7 @@ export function forEach<Request, Response, In extends keyof Request, Out extends
 /** The list `answered` shows only what the client may use. */
 export function forListed<Request, Response, Out extends keyof Response>(
   answered: Out,
-  isAllowed: (item: ItemOf<Response[Out]>, call: Call) => boolean,
+  isAllowed: (item: ItemOf<Response[Out]>, call: KafkaCall) => boolean,
 ): Right<Request, Response> {
   return (request, call, handle) =>
     withList(handle(request, call), answered, (items) =>
@@ -185,10 +193,10 @@ export function forListed<Request, Response, Out extends keyof Response>(
 }
 
 async function withList<Response>(
-  answer: Answer<Response>,
+  answer: HandlerAnswer<Response>,
   name: keyof Response,
   change: (items: readonly unknown[]) => unknown[] | Promise<unknown[]>,
-): Promise<Awaited<Answer<Response>>> {
+): Promise<Awaited<HandlerAnswer<Response>>> {
   const reply = await answer;
   if (reply instanceof Disconnect) return reply;
   // Only a closed connection tells a client that expects no response.

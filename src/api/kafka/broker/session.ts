@@ -8,7 +8,7 @@ import type { Api, ResponseOf } from "../protocol/schema.ts";
 import { FEATURES } from "./admin/features.ts";
 import { isLibrdkafka } from "./client-kinds.ts";
 import { awaitLeader } from "./cluster.ts";
-import { Disconnect, type Handler, serve } from "./handler.ts";
+import { type ApiHandler, Disconnect, serve } from "./handler.ts";
 import type { Passwords, SaslExchange } from "./passwords.ts";
 import { forAnyone } from "./rights.ts";
 
@@ -16,7 +16,7 @@ const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
 const SOFTWARE_LENGTH_MAX = 200;
 const USERS_UNCONFIRMED = "this member cannot confirm that its users are current";
 
-export class Session {
+export class KafkaSession {
   /** Null until the client is authenticated. */
   subject: string | null;
   /** Why authentication failed. The connection closes once the response is sent. */
@@ -27,11 +27,11 @@ export class Session {
   software = "";
   readonly #passwords: Passwords | null;
   readonly #host: string;
-  readonly #handlers: ReadonlyMap<number, Handler>;
+  readonly #handlers: ReadonlyMap<number, ApiHandler>;
   #exchange: SaslExchange | null = null;
   #login: Login | null = null;
 
-  readonly #own: readonly Handler[] = [
+  readonly #own: readonly ApiHandler[] = [
     serve(ApiVersions, forAnyone(), ({ clientSoftwareName, clientSoftwareVersion }, call) => {
       const isNamed = [clientSoftwareName, clientSoftwareVersion].every((text) =>
         SOFTWARE_NAME.test(text),
@@ -61,7 +61,7 @@ export class Session {
   constructor(
     { subject, host }: { readonly subject: string | null; readonly host: string },
     passwords: Passwords | null,
-    handlers: ReadonlyMap<number, Handler>,
+    handlers: ReadonlyMap<number, ApiHandler>,
   ) {
     this.subject = subject;
     this.#host = host;
@@ -82,7 +82,7 @@ export class Session {
   }
 
   /** Undefined for an API that is not served, or not yet to this client. */
-  handlerOf(key: number): Handler | undefined {
+  handlerOf(key: number): ApiHandler | undefined {
     const handler = this.subject === null ? undefined : this.#handlers.get(key);
     return handler ?? this.#own.find(({ api }) => api.key === key);
   }

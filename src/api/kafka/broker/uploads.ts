@@ -4,7 +4,7 @@
 
 import type { Instant } from "../../../core/base/ids.ts";
 import { Budget, Share } from "../../service/memory/budget.ts";
-import { Pace } from "../../service/memory/pace.ts";
+import { TransferPace } from "../../service/memory/pace.ts";
 
 /** With their default settings, clients send requests of about 1 MiB at most. */
 const ORDINARY_BYTES_MAX = 2 * 1024 * 1024;
@@ -80,7 +80,7 @@ export class Upload {
   #at: Instant;
   #isClientsTurn = true;
   /** The pace's clock is the time that the client has taken. */
-  readonly #pace = new Pace(0);
+  readonly #pace = new TransferPace(0);
 
   constructor(sizeClass: SizeClass, uploader: Uploader, now: Instant) {
     this.uploader = uploader;

@@ -1,7 +1,7 @@
 // The appends of gRPC's clients. It checks their rights, and chooses each batch's partition.
 
 import { type Fault, isFault } from "../../../core/base/faults.ts";
-import type { AppendRequest } from "../../proto/rpc-messages.ts";
+import type { AppendRpcRequest } from "../../proto/rpc-messages.ts";
 import { type Access, needFor, transactionNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import type { Appended, Respond } from "../in-flight.ts";
@@ -13,7 +13,7 @@ import type { CairnFormat } from "./cairn-format.ts";
 import type { NodeBounds } from "./message-limits.ts";
 import { openProduceStream, type ProduceSink, type ProduceStream } from "./produce-stream.ts";
 
-export interface AppendOptions extends NodeBounds {
+export interface AppendLimits extends NodeBounds {
   /** Requests in flight of one produce stream. */
   readonly produceWindowMax: number;
 }
@@ -28,7 +28,7 @@ const TOO_MUCH_TO_UNPACK: Fault = {
 const TURN_UNPACKED_BYTES_MAX = 64 * 1024 * 1024;
 
 export class AppendRequests {
-  readonly #options: AppendOptions;
+  readonly #options: AppendLimits;
   readonly #node: NodeRequests;
   readonly #access: Access;
   readonly #path: AppendPath;
@@ -38,7 +38,7 @@ export class AppendRequests {
   #unpackedBefore = 0;
 
   constructor(
-    options: AppendOptions,
+    options: AppendLimits,
     node: NodeRequests,
     access: Access,
     path: AppendPath,
@@ -52,7 +52,7 @@ export class AppendRequests {
   }
 
   /** Appends a batch as one entry. Its `records` are copied. */
-  append(caller: Caller, request: AppendRequest): Promise<Appended | Fault> {
+  append(caller: Caller, request: AppendRpcRequest): Promise<Appended | Fault> {
     const fault = this.#checkRights(caller, request);
     if (fault !== null) return Promise.resolve(fault);
     // PERF: a function that is made here would keep the request's records in memory until the answer.
@@ -67,7 +67,7 @@ export class AppendRequests {
    */
   async appendBatches(
     caller: Caller,
-    requests: Iterable<AppendRequest | Fault>,
+    requests: Iterable<AppendRpcRequest | Fault>,
   ): Promise<readonly (Appended | Fault)[] | Fault> {
     const unpackedMax = this.#unpackedBytes + this.#options.batchBytesMax;
     const context = new RequestContext(null);
@@ -87,8 +87,8 @@ export class AppendRequests {
   appendStream(
     caller: Caller,
     sink: ProduceSink<Appended>,
-  ): ProduceStream<AppendRequest, Appended> {
-    const append = (request: AppendRequest, respond: Respond): void => {
+  ): ProduceStream<AppendRpcRequest, Appended> {
+    const append = (request: AppendRpcRequest, respond: Respond): void => {
       // Each request may be for another topic, and the policy may change while the stream is open.
       const fault = this.#checkRights(caller, request);
       if (fault !== null) respond(fault);
@@ -119,7 +119,7 @@ export class AppendRequests {
     return this.#unpackedBytes - this.#unpackedBefore > bytesMax;
   }
 
-  #checkRights(caller: Caller, { topic, transactionId }: AppendRequest): Fault | null {
+  #checkRights(caller: Caller, { topic, transactionId }: AppendRpcRequest): Fault | null {
     const fault = this.#access.refusal(caller, needFor(topic, "write"));
     if (fault !== null || transactionId === undefined) return fault;
     return this.#access.refusal(caller, transactionNeed(transactionId));

@@ -12,7 +12,7 @@ import { partitionOfKey } from "../../../core/base/partitioner.ts";
 import { type NewRecord, withEmptyAsData } from "../../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../../core/entries/topics.ts";
 import type { Answer } from "../../../core/ports/client-requests.ts";
-import type { AppendRequest, TopicTarget } from "../../proto/rpc-messages.ts";
+import type { AppendRpcRequest, TopicTarget } from "../../proto/rpc-messages.ts";
 import { type Access, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { BUSY_RETRY_MS } from "../in-flight.ts";
@@ -24,7 +24,7 @@ import { factsOf, NO_CONDITIONS, type ServiceAppend, validateRecords } from "./b
 import { RequestHashes, type Sha256, validateKey } from "./idempotency-keys.ts";
 
 export interface SpreadRequest
-  extends Partial<Pick<AppendRequest, "expectedEndOffset" | "fencingToken">> {
+  extends Partial<Pick<AppendRpcRequest, "expectedEndOffset" | "fencingToken">> {
   readonly topic: TopicTarget;
   readonly records: readonly NewRecord[];
   readonly idempotencyKey?: string | undefined;

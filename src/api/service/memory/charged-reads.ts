@@ -19,7 +19,7 @@ import {
   SMALL_BYTES_MAX,
 } from "./responses.ts";
 
-export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
+export type ChargedFetch = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
 export const NO_MEMORY: Fault = {
   code: "overloaded",
@@ -40,7 +40,7 @@ const COPIES = { kafka: 1, batches: 2, records: 2 } as const;
 
 /** A fetch that waits for memory, or reads with it. */
 interface Queued {
-  readonly request: FetchRequest;
+  readonly request: ChargedFetch;
   readonly deadline: Instant;
   readonly responses: Responses;
   readonly respond: Respond<"fetch-partitions">;
@@ -73,7 +73,7 @@ export class ChargedReads {
 
   /** As `InFlight.ask`. The current response of `responses` holds the answer's memory. */
   ask(
-    asked: FetchRequest,
+    asked: ChargedFetch,
     deadline: Instant,
     responses: Responses,
     respond: Respond<"fetch-partitions">,
@@ -145,7 +145,7 @@ export class ChargedReads {
     this.#inFlight.ask(request, deadline, (answer) => this.#onRead(queued, answer));
   }
 
-  #again({ request, size }: Queued, places: readonly number[]): FetchRequest {
+  #again({ request, size }: Queued, places: readonly number[]): ChargedFetch {
     // A kept fetch would go on to other partitions, and these could lose their turn every time.
     const { isKept: _, continues: __, ...single } = request;
     const parts = places.map((nth) => request.parts[nth] as FetchPart);

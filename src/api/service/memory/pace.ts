@@ -7,7 +7,7 @@ const SLACK = millis(1000);
 const MICROS_PER_BYTE = 1;
 
 /** The pace of one request or response. Times are microseconds of any one clock. */
-export class Pace {
+export class TransferPace {
   #slowAfter: number;
 
   /** `unseenBytes` will move without a report, as those of a response in a socket do. */

@@ -5,7 +5,7 @@
 import { type Instant, millis } from "../../../core/base/ids.ts";
 import type { Clock } from "../../../core/ports/clock.ts";
 import { Budget, Share } from "./budget.ts";
-import { Pace } from "./pace.ts";
+import { TransferPace } from "./pace.ts";
 
 export const SMALL_BYTES_MAX: number = 32 * 1024;
 const ORDINARY_BYTES_MAX = 10 * 1024 * 1024;
@@ -79,9 +79,9 @@ export class ResponseMemory {
         const { owner, share, since, sentBytes, lastWrite } = lease;
         if (lastWrite === 0 && now - since > GATHERING_MAX) owner.hurry?.();
         if (lastWrite === 0 || !leases.has(lease)) continue;
-        if (!new Pace(since, sentBytes).isSlow(now)) continue;
+        if (!new TransferPace(since, sentBytes).isSlow(now)) continue;
         const isSpared =
-          lease === oldest && !new Pace(since, OLDEST_FACTOR * sentBytes).isSlow(now);
+          lease === oldest && !new TransferPace(since, OLDEST_FACTOR * sentBytes).isSlow(now);
         if (isSpared || (share.bytes <= left && !budget.isBeyond(share))) left -= share.bytes;
         else owner.evict();
       }

@@ -12,9 +12,9 @@ import type { PartitionEntries } from "../../../core/ports/client-requests.ts";
 import type { Packing } from "../../../core/ports/packing.ts";
 import {
   offsetAfter,
-  type ReadFrom,
-  type ReadRequest,
   type ReadResponse,
+  type ReadRpcRequest,
+  type ReadStart,
 } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../caller.ts";
 import type { NodeRequests } from "../node-requests.ts";
@@ -54,7 +54,7 @@ export class BatchReads {
   }
 
   /** Batches, or none if there were none within the waiting time. */
-  async read(caller: Caller, request: ReadRequest): Promise<Batches | Fault> {
+  async read(caller: Caller, request: ReadRpcRequest): Promise<Batches | Fault> {
     const begun = await this.#begin(caller, request);
     if (isFault(begun)) return begun;
     const { endOffset, maxWaitMs } = request;
@@ -90,7 +90,7 @@ export class BatchReads {
    * Writes all batches to the sink, and waits for new ones. Resolves with null at `endOffset`, or
    * with the fault that ended the stream. Only one answer is fetched or written at a time.
    */
-  async stream(caller: Caller, request: ReadRequest, sink: BatchSink): Promise<Fault | null> {
+  async stream(caller: Caller, request: ReadRpcRequest, sink: BatchSink): Promise<Fault | null> {
     const begun = await this.#begin(caller, request);
     if (isFault(begun)) return begun;
     const { endOffset } = request;
@@ -123,7 +123,7 @@ export class BatchReads {
   /** The offset to begin at, once this member is as fresh as requested. */
   async #begin(
     caller: Caller,
-    { from, consistency, topic: target }: ReadRequest,
+    { from, consistency, topic: target }: ReadRpcRequest,
   ): Promise<Begun | Fault> {
     const topic = placeOf(target);
     const fault = await this.#node.freshen(caller, consistency);
@@ -133,7 +133,7 @@ export class BatchReads {
     return { kind: "begun", offset: offsetOf(from, bounds), topic, bounds };
   }
 
-  #bytesMax({ bytesMax }: ReadRequest): number {
+  #bytesMax({ bytesMax }: ReadRpcRequest): number {
     const { fetchBytesMax, readBytesMax } = this.#options;
     return bytesMax === 0 ? fetchBytesMax : Math.min(bytesMax, readBytesMax);
   }
@@ -180,12 +180,12 @@ export function endOf({ offset, count, partition }: Entry): number {
   return partition === undefined ? offset + count : partition.offset + partition.count;
 }
 
-function timeOf(from: ReadFrom): { readonly notBefore?: WallMs } {
+function timeOf(from: ReadStart): { readonly notBefore?: WallMs } {
   return from.kind === "timestamp" ? { notBefore: from.timestampMs as WallMs } : {};
 }
 
 /** The offset in this member's log. */
-export function offsetOf(from: ReadFrom, { startOffset, endOffset }: RecordBounds): number {
+export function offsetOf(from: ReadStart, { startOffset, endOffset }: RecordBounds): number {
   switch (from.kind) {
     case "offset":
       return from.offset;

@@ -16,7 +16,7 @@ import { placeOf } from "../topic-places.ts";
 import { endOf } from "./batch-reads.ts";
 import { type ConsumedRecord, decodeInParts, recordsInParts } from "./records.ts";
 
-export type Consumed = { readonly kind: "consumed"; readonly record: ConsumedRecord };
+export type ConsumeAnswer = { readonly kind: "consumed"; readonly record: ConsumedRecord };
 
 /** Receives the records of a consume stream. */
 export interface ConsumeSink {
@@ -44,7 +44,11 @@ export class RecordReads {
    * Reads one committed record of this node's log; the next one if compaction or a transaction has
    * left none at `offset`.
    */
-  async consume(caller: Caller, offset: number, topic?: TopicTarget): Promise<Consumed | Fault> {
+  async consume(
+    caller: Caller,
+    offset: number,
+    topic?: TopicTarget,
+  ): Promise<ConsumeAnswer | Fault> {
     const place = this.#placeToConsume(caller, topic);
     if (isFault(place)) return place;
     let answer: Fetched;

@@ -15,7 +15,7 @@ import {
   streamFeed,
   streamReplies,
 } from "../../gossip-host/gossip-feed.ts";
-import type { Member } from "../../gossip-host/membership-api.ts";
+import type { SerfMember } from "../../gossip-host/membership-api.ts";
 import type { QueryOptions } from "../../gossip-host/membership-messages.ts";
 import { type Access, ADMIN, DESCRIBE, type Need, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
@@ -37,11 +37,11 @@ export interface StatusAnswer {
   readonly status: NodeStatus;
   readonly limits: readonly LimitUsage[];
   /** All members that gossip knows; empty if this node does not gossip. */
-  readonly gossip: readonly Member[];
+  readonly gossip: readonly SerfMember[];
   /** See `LogServiceOptions.indexKind`. */
   readonly indexKind: string;
 }
-export type Trimmed = { readonly kind: "trimmed"; readonly startOffset: number };
+export type TrimAnswer = { readonly kind: "trimmed"; readonly startOffset: number };
 /** The gossip keys after the request. The first one encrypts. */
 export type KeysAnswer = { readonly kind: "keys"; readonly keys: readonly string[] };
 export interface RoundTripAnswer {
@@ -53,7 +53,7 @@ export interface RoundTripAnswer {
 
 /** This node's gossip. A refusal is an Error whose message is for the operator. */
 export interface GossipControls extends MessageControls {
-  members(): readonly Member[];
+  members(): readonly SerfMember[];
   /** Leaves the gossip, and then stops the node. */
   leave(): Promise<void>;
   forceLeave(name: string, prune: boolean): Promise<void>;
@@ -251,7 +251,7 @@ export class AdminRequests {
   }
 
   /** Once it resolves, no reader gets records before `before`. */
-  async trim(caller: Caller, before: number): Promise<Trimmed | Fault> {
+  async trim(caller: Caller, before: number): Promise<TrimAnswer | Fault> {
     const refused = this.#access.refusal(caller, topicNeed(DEFAULT_TOPIC, "delete"));
     if (refused !== null) return refused;
     const control = { kind: "trim", startOffset: before as Offset } as const;

@@ -34,7 +34,7 @@ import { DONE, type Done, type NodeRequests } from "../node-requests.ts";
 import { inChunks } from "../slices.ts";
 
 /** What a member owns. */
-export interface Membership {
+export interface GroupAssignment {
   readonly kind: "membership";
   readonly generation: number;
   readonly since: number | null;
@@ -70,7 +70,7 @@ export class GroupRequests {
     this.#access = access;
   }
 
-  async join(caller: Caller, request: JoinGroupRequest): Promise<Membership | Fault> {
+  async join(caller: Caller, request: JoinGroupRequest): Promise<GroupAssignment | Fault> {
     const { instance, topics } = request;
     for (const topic of topics) {
       const what = validateTopicName(topic);
@@ -81,7 +81,7 @@ export class GroupRequests {
     return this.#member(caller, { ...request, kind: "join", instance: instance || null });
   }
 
-  heartbeat(caller: Caller, request: HeartbeatRequest): Promise<Membership | Fault> {
+  heartbeat(caller: Caller, request: HeartbeatRequest): Promise<GroupAssignment | Fault> {
     const { instance, released, waitMs } = request;
     const ids = released.map(({ id }) => id as PartitionId);
     const own = { instance: instance || null, released: ids };
@@ -95,7 +95,11 @@ export class GroupRequests {
     return isFault(answer) ? answer : DONE;
   }
 
-  async #member(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Membership | Fault> {
+  async #member(
+    caller: Caller,
+    request: GroupRequest,
+    waitMs = 0,
+  ): Promise<GroupAssignment | Fault> {
     const answer = await this.#askAsMember(caller, request, waitMs);
     if (isFault(answer)) return answer;
     assert(answer.answer.kind === "assigned", "a join or a heartbeat gets an assignment");

@@ -18,13 +18,13 @@ import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
 import { isFrameOf, isVersionOf } from "../../../core/log/repair/corrupt-entries.ts";
 import { PRODUCERS_MAX } from "../../../core/state/producers.ts";
 import { encodeStateAt, State } from "../../../core/state/state.ts";
-import { Progress } from "../../../terminal/terminal.ts";
+import { ProgressBar } from "../../../terminal/terminal.ts";
 import { describeTrims, outstanding, trimsOfAll } from "../base-records.ts";
 import type { NewLog } from "../new-log.ts";
 import { OfflineLogError } from "../offline-log.ts";
 import { finish } from "../procedure.ts";
 import type { RecoveredArchive } from "./archive.ts";
-import type { Part } from "./parts.ts";
+import type { LogPart } from "./parts.ts";
 import type { SurveyedLog } from "./survey.ts";
 
 /** The state after a lost entry of these kinds is unknown. */
@@ -79,9 +79,9 @@ async function entryIn(log: SurveyedLog["log"], index: LogIndex): Promise<Entry 
 /** Reads the part to count the records of topics, which its offsets do not show. */
 export async function withTopicRecords(
   { log, corruptEntries }: SurveyedLog,
-  part: Part,
+  part: LogPart,
   archive: RecoveredArchive | null,
-): Promise<Part> {
+): Promise<LogPart> {
   const first = Math.max(part.firstIndex, (archive?.base.at.index ?? 0) + 1) as LogIndex;
   let topicRecords = first > part.firstIndex ? (archive?.topicRecords ?? 0) : 0;
   for (let next = first; next <= part.lastIndex;) {
@@ -99,9 +99,9 @@ export async function withTopicRecords(
 export class PartCopy {
   readonly #source: SurveyedLog;
   readonly #filled: ReadonlyMap<LogIndex, Filled>;
-  readonly #part: Part;
+  readonly #part: LogPart;
   readonly #archive: RecoveredArchive | null;
-  readonly #progress: Progress;
+  readonly #progress: ProgressBar;
   /** The index before the first entry that is copied. */
   readonly #begin: number;
   #state = State.empty(PRODUCERS_MAX);
@@ -111,7 +111,7 @@ export class PartCopy {
   constructor(
     source: SurveyedLog,
     filled: ReadonlyMap<LogIndex, Filled>,
-    part: Part,
+    part: LogPart,
     archive: RecoveredArchive | null,
   ) {
     this.#archive = archive;
@@ -119,7 +119,7 @@ export class PartCopy {
     this.#filled = filled;
     this.#part = part;
     this.#begin = (archive?.base ?? source.begin)?.at.index ?? source.opened.base.index;
-    this.#progress = new Progress("copying", part.lastIndex - this.#begin);
+    this.#progress = new ProgressBar("copying", part.lastIndex - this.#begin);
   }
 
   /** After the entries that were copied. */

@@ -5,7 +5,7 @@ import type { LogIndex, Offset } from "../../../core/base/ids.ts";
 import type { EntryHead, LogPoint } from "../../../core/entries/entry.ts";
 
 /** Entries without a gap, and the offsets of their records that readers may have. */
-export interface Part {
+export interface LogPart {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly startOffset: Offset;
@@ -16,16 +16,19 @@ export interface Part {
 }
 
 /** The log from after `start` to `end`; records before `trimmedTo` are trimmed. */
-export interface Extent {
+export interface LogExtent {
   readonly start: LogPoint;
   readonly end: LogPoint;
   readonly trimmedTo: Offset;
 }
 
 /** The parts between the missing entries, in order; none is empty. */
-export function partsOf({ start, end, trimmedTo }: Extent, lacking: readonly EntryHead[]): Part[] {
+export function partsOf(
+  { start, end, trimmedTo }: LogExtent,
+  lacking: readonly EntryHead[],
+): LogPart[] {
   const readable = (offset: number) => Math.max(offset, trimmedTo) as Offset;
-  const parts: Part[] = [];
+  const parts: LogPart[] = [];
   let firstIndex = (start.index + 1) as LogIndex;
   let from = start.endOffset;
   const endAt = (lastIndex: number, to: Offset): void => {
@@ -42,10 +45,10 @@ export function partsOf({ start, end, trimmedTo }: Extent, lacking: readonly Ent
   return parts;
 }
 
-export const recordsIn = ({ startOffset, endOffset, topicRecords = 0 }: Part): number =>
+export const recordsIn = ({ startOffset, endOffset, topicRecords = 0 }: LogPart): number =>
   endOffset - startOffset + topicRecords;
 
 /** The part with the most records; of equal ones the last, with which consumers continue. */
-export function largest(parts: readonly [Part, ...Part[]]): Part {
+export function largest(parts: readonly [LogPart, ...LogPart[]]): LogPart {
   return parts.reduce((a, b) => (recordsIn(b) >= recordsIn(a) ? b : a));
 }

@@ -31,13 +31,13 @@ import { jointOutcome } from "../../../core/raft/quorum.ts";
 import { PRODUCERS_MAX } from "../../../core/state/producers.ts";
 import { replay } from "../../../core/state/replay.ts";
 import { State } from "../../../core/state/state.ts";
-import type { Topic } from "../../../core/state/topic.ts";
+import type { TopicEntry } from "../../../core/state/topic.ts";
 import { framesOf } from "../archived-frames.ts";
 import { OfflineLog, OfflineLogError } from "../offline-log.ts";
 import { offlineOptions } from "../offline-options.ts";
 
 /** A directory whose log can be opened. */
-export interface Survey {
+export interface DirectorySurvey {
   readonly directory: string;
   readonly identity: Identity;
   readonly member: MemberId;
@@ -61,7 +61,7 @@ export interface Survey {
 }
 
 /** A survey with its open log. */
-export interface SurveyedLog extends Survey {
+export interface SurveyedLog extends DirectorySurvey {
   readonly log: OfflineLog;
   readonly hasArchive: boolean;
   /** If files are missing: the first checkpoint after them, with which the log can begin. */
@@ -69,7 +69,7 @@ export interface SurveyedLog extends Survey {
   /** The first entry that topics need; null if the log has never had a topic. */
   readonly keptFrom: LogIndex | null;
   /** At the end of the log. */
-  readonly topics: readonly Topic[];
+  readonly topics: readonly TopicEntry[];
   readonly opened: LogOpened;
   readonly close: () => Promise<void>;
 }
@@ -186,17 +186,19 @@ async function identityOf(directory: string): Promise<Identity> {
 }
 
 /** The log with which a candidate would win among these (Raft paper, section 5.4.1). */
-export function greatest<Found extends Survey>(found: readonly [Found, ...Found[]]): Found {
+export function greatest<Found extends DirectorySurvey>(
+  found: readonly [Found, ...Found[]],
+): Found {
   return found.reduce((a, b) => (isUpToDate(a, b) ? a : b));
 }
 
 /** Whether `other` would vote for `one`. */
-function isUpToDate({ end: one }: Survey, { end: other }: Survey): boolean {
+function isUpToDate({ end: one }: DirectorySurvey, { end: other }: DirectorySurvey): boolean {
   return one.term === other.term ? one.index >= other.index : one.term > other.term;
 }
 
 /** A term later than any that these directories have seen. */
-export function laterTerm(found: readonly Survey[]): Term {
+export function laterTerm(found: readonly DirectorySurvey[]): Term {
   return (Math.max(...found.map(({ term, end }) => Math.max(term, end.term))) + 1) as Term;
 }
 
@@ -214,11 +216,11 @@ export function areQuorum(membership: Membership, has: (id: MemberId) => boolean
  */
 export function canElectLeader(
   membership: Membership,
-  found: readonly Survey[],
+  found: readonly DirectorySurvey[],
   answers: (id: MemberId) => boolean,
 ): boolean {
   const voting = found.filter(({ lost }) => lost === null);
-  const follows = (leader: Survey | null) => (id: MemberId) => {
+  const follows = (leader: DirectorySurvey | null) => (id: MemberId) => {
     const own = voting.find(({ member }) => member === id);
     return answers(id) || (own !== undefined && (leader === null || isUpToDate(leader, own)));
   };
@@ -237,7 +239,7 @@ export function canElectLeader(
  * members that are not at hand form a quorum (Raft paper, 5.4.3). A log that has lost its end does
  * not count as at hand.
  */
-export function possibleLoss(chosen: Survey, found: readonly Survey[]): string[] {
+export function possibleLoss(chosen: DirectorySurvey, found: readonly DirectorySurvey[]): string[] {
   const { membership, end } = chosen;
   const isAtHand = (id: MemberId): boolean => {
     return found.some(({ member, lost }) => member === id && lost === null);
@@ -252,4 +254,4 @@ export function possibleLoss(chosen: Survey, found: readonly Survey[]): string[]
 }
 
 /** Whether there is anything to make a cluster of. */
-export const hasLog = ({ end }: Survey): boolean => end.index > NO_INDEX;
+export const hasLog = ({ end }: DirectorySurvey): boolean => end.index > NO_INDEX;

@@ -8,7 +8,7 @@ import { Failure } from "../../../core/base/failure.ts";
 import type { PartitionId } from "../../../core/base/ids.ts";
 import { type Entry, type EntryHead, spanOf } from "../../../core/entries/entry.ts";
 import { awaited, type Procedure } from "../procedure.ts";
-import type { Found, TakeFound } from "./log-walk.ts";
+import type { TakeFound, WalkedEntry } from "./log-walk.ts";
 
 export class BackupFill {
   /** The entries that the backup has supplied, and their partitions. */
@@ -30,8 +30,8 @@ export class BackupFill {
     this.#take = take;
   }
 
-  *take(all: readonly Found[]): Procedure {
-    let passed: Found[] = [];
+  *take(all: readonly WalkedEntry[]): Procedure {
+    let passed: WalkedEntry[] = [];
     for (const found of all) {
       const { head, lostBytes } = found;
       if (lostBytes > 0) {
@@ -53,7 +53,7 @@ export class BackupFill {
   /** Moves on to `index`. If bytes before it are lost, it passes on the backup's entries there. */
   *passBefore(index: number, lostBytes: number): Procedure {
     while (this.#entries !== null) {
-      const filled: Found[] = [];
+      const filled: WalkedEntry[] = [];
       let entry = this.#entries[this.#at];
       for (; entry !== undefined && entry.index < index; entry = this.#entries[++this.#at]) {
         // A tombstone that is gone may have deleted its key.
@@ -71,7 +71,7 @@ export class BackupFill {
     yield* awaited(this.#files.return?.());
   }
 
-  #withBody(found: Found, other: Entry): Found {
+  #withBody(found: WalkedEntry, other: Entry): WalkedEntry {
     const { head } = found;
     // A copied volume has the same identity, indexes and terms, but other entries.
     if (

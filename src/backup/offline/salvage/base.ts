@@ -10,13 +10,13 @@ import {
 } from "../../../core/base/ids.ts";
 import type { PartitionSpan } from "../../../core/entries/entry.ts";
 import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
-import type { Producer } from "../../../core/state/producers.ts";
+import type { ProducerState } from "../../../core/state/producers.ts";
 import { encodeStateAt, type State, type StateAt } from "../../../core/state/state.ts";
 import { pagesOf } from "../../../core/state/topic-pages.ts";
 import type { RebuiltAborts } from "./aborts.ts";
 import type { DefaultRun } from "./default-run.ts";
 
-export interface Losses {
+export interface SalvageLosses {
   readonly gaps: readonly PartitionSpan[];
   readonly run: DefaultRun;
   readonly aborts: Pick<RebuiltAborts, "rangesOf">;
@@ -27,7 +27,7 @@ export interface Losses {
 
 export function baseOf(
   state: State,
-  losses: Losses,
+  losses: SalvageLosses,
   machine: FrozenBytes = EMPTY_BYTES,
 ): Checkpoint {
   const { topics, committed } = state;
@@ -51,7 +51,7 @@ export function baseOf(
       return [id, gaps.has(id) ? { ...records, keptFrom } : records] as const;
     });
   const end = state.stateAt(at.index);
-  const intact = (all: readonly Producer[]): Producer[] =>
+  const intact = (all: readonly ProducerState[]): ProducerState[] =>
     all.flatMap((producer) => withoutLost(producer, gaps.get(producer.partition) ?? []));
   const ranges = end.transactions.ranges.map((each) => losses.aborts.rangesOf(each, at.index));
   const table = losses.isTableStale ? { producers: [], markers: [] } : end.transactions;
@@ -99,7 +99,7 @@ function isLost(batch: Omit<PartitionSpan, "id">, gaps: readonly PartitionSpan[]
 }
 
 /** The retry of a lost batch must not pass for a duplicate. If it was the last, it is stored again. */
-function withoutLost(producer: Producer, gaps: readonly PartitionSpan[]): Producer[] {
+function withoutLost(producer: ProducerState, gaps: readonly PartitionSpan[]): ProducerState[] {
   const batches = producer.batches.filter((batch) => !isLost(batch, gaps));
   const last = batches.at(-1);
   if (last === undefined) return [];

@@ -4,7 +4,7 @@
 import type { FrozenBytes } from "../../../core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId } from "../../../core/base/ids.ts";
 import type { Codecs } from "../../../core/entries/kafka-batch.ts";
-import { decodeCopy, type Stored } from "../../../core/log/archive/manifest.ts";
+import { decodeCopy, type StoredManifest } from "../../../core/log/archive/manifest.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../../core/log/format/checkpoint.ts";
 import * as names from "../../../core/log/format/file-names.ts";
 import { decodeHardState } from "../../../core/log/format/hard-state.ts";
@@ -35,7 +35,7 @@ export interface DamagedFiles {
   read(file: string, position: number, length: number): Procedure<FrozenBytes>;
 }
 
-export interface Directory {
+export interface DamagedDirectory {
   readonly files: DamagedFiles;
   /** Null if neither the manifest nor a segment's header is left. */
   readonly owner: Pick<SegmentHeader, "clusterId" | "instanceId"> | null;
@@ -49,14 +49,14 @@ export interface Directory {
   /** A trim that the hard state records, because the disk was full. */
   readonly notedTrim: Trimmed;
   /** Null if there is no archive, or both copies of its manifest are lost. */
-  readonly archive: Stored | null;
+  readonly archive: StoredManifest | null;
   /** The first indexes of the segments after the archive, ascending. */
   readonly bases: readonly LogIndex[];
   readonly checkpoint: Checkpoint | null;
 }
 
 /** Null if a file is of a newer version, or the node was replacing entries by those of a peer. */
-export function* readDirectory(files: DamagedFiles): Procedure<Directory | null> {
+export function* readDirectory(files: DamagedFiles): Procedure<DamagedDirectory | null> {
   const all = [...files.sizes.keys()];
   const manifest = decodeManifest(yield* readWhole(files, names.MANIFEST_FILE));
   const hard = decodeHardState(yield* readWhole(files, names.HARD_STATE_FILE));
@@ -95,7 +95,7 @@ export function* readDirectory(files: DamagedFiles): Procedure<Directory | null>
  * Without an archive, a trimmed log needs the checkpoint at its start for backups, although it opens
  * without it. Returns that file if it is lost. `state` is that of the log's end.
  */
-export function* lostStart(directory: Directory, state: State): Procedure<string[]> {
+export function* lostStart(directory: DamagedDirectory, state: State): Procedure<string[]> {
   const { files, archive, bases, notedTrim } = directory;
   const before = ((bases[0] ?? 1) - 1) as LogIndex;
   if (before === 0 || (archive?.files.length ?? 0) > 0) return [];
@@ -122,8 +122,8 @@ export function* readHeader(files: DamagedFiles, file: string): Procedure<Segmen
   return decoded.kind === "header" ? decoded.header : null;
 }
 
-function* newerArchive(files: DamagedFiles): Procedure<Stored | null | "newer"> {
-  let newest: Stored | null = null;
+function* newerArchive(files: DamagedFiles): Procedure<StoredManifest | null | "newer"> {
+  let newest: StoredManifest | null = null;
   for (const name of names.ARCHIVE_MANIFESTS) {
     const bytes = yield* readWhole(files, name);
     try {

@@ -52,7 +52,7 @@ export interface FrameFile {
   readonly packsOf?: number | undefined;
 }
 
-export type Piece =
+export type ScannedPiece =
   /** `entry` is null if the body is lost. A marker is a frame, too. */
   | {
       readonly kind: "frame";
@@ -101,9 +101,9 @@ export class FileScan {
   }
 
   /** The pieces in about the next megabyte, as if it had no packs; null at the end. */
-  *next(): Procedure<Piece[] | null> {
+  *next(): Procedure<ScannedPiece[] | null> {
     if (this.#position >= this.#size) return null;
-    const pieces: Piece[] = [];
+    const pieces: ScannedPiece[] = [];
     const end = this.#position + this.#savedBytes + CHUNK_BYTES;
     while (this.#position < Math.min(this.#size, end - this.#savedBytes)) {
       if (this.#lacks(FRAME_ALIGNMENT + FRAME_HEADER_BYTES)) yield* this.#load(0);
@@ -162,7 +162,7 @@ export class FileScan {
     return head.index <= last && (isSegment ? head.index === this.#index + 1 : head.index > after);
   }
 
-  #take(head: EntryHead, length: number): Piece {
+  #take(head: EntryHead, length: number): ScannedPiece {
     const at = this.#position - this.#windowAt;
     // A longer read has the header as it is on the disk.
     if (this.hasCorrected) this.#headAt(at);
@@ -180,7 +180,7 @@ export class FileScan {
   }
 
   /** Adds the frames of the pack at the current position; false if there is none that can be read. */
-  *#takePack(pieces: Piece[]): Procedure<boolean> {
+  *#takePack(pieces: ScannedPiece[]): Procedure<boolean> {
     const { packsOf: fileId } = this.#file;
     if (fileId === undefined || !this.#mayBePack(this.#position - this.#windowAt)) return false;
     const pack = (yield* this.#intactPack(fileId)) ?? (yield* this.#correctedPack(fileId));

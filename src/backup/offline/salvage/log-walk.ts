@@ -10,10 +10,10 @@ import * as names from "../../../core/log/format/file-names.ts";
 import { markerSalt } from "../../../core/log/format/marker.ts";
 import { misplacedHeader } from "../../../core/log/format/segment-header.ts";
 import type { Procedure } from "../procedure.ts";
-import { type Directory, readHeader } from "./directory.ts";
-import { FileScan, type FrameFile, type Piece } from "./file-scan.ts";
+import { type DamagedDirectory, readHeader } from "./directory.ts";
+import { FileScan, type FrameFile, type ScannedPiece } from "./file-scan.ts";
 
-export interface Found {
+export interface WalkedEntry {
   readonly head: EntryHead;
   /** Null if only the header is left. */
   readonly entry: Entry | null;
@@ -26,9 +26,9 @@ export interface Found {
   readonly packedBytes?: number | undefined;
 }
 
-export type TakeFound = (found: readonly Found[]) => Procedure;
+export type TakeFound = (found: readonly WalkedEntry[]) => Procedure;
 
-export interface LogEnd {
+export interface WalkEnd {
   /** The last entry that the log is known to have had. */
   readonly lastIndex: number;
   /** At most this many bytes of later entries are lost; Infinity if that is not known. */
@@ -44,14 +44,14 @@ interface WalkedFile extends FrameFile {
 export class LogWalk {
   /** The files in which something durable is wrong or missing. */
   readonly damagedFiles: Set<string> = new Set();
-  end: LogEnd = { lastIndex: 0, lostBytes: 0 };
-  readonly #directory: Directory;
+  end: WalkEnd = { lastIndex: 0, lostBytes: 0 };
+  readonly #directory: DamagedDirectory;
   readonly #instanceId: string | undefined;
   readonly #files: WalkedFile[] = [];
   #index = 0;
   #lostBytes = 0;
 
-  private constructor(directory: Directory, member: Member | undefined) {
+  private constructor(directory: DamagedDirectory, member: Member | undefined) {
     this.#directory = directory;
     this.#instanceId = directory.owner?.instanceId ?? (member && instanceOf(member.id));
   }
@@ -61,7 +61,7 @@ export class LogWalk {
    * `member` is that of the newest state. It identifies the markers if the directory's owner is not known.
    */
   static *of(
-    directory: Directory,
+    directory: DamagedDirectory,
     durableIndex: number,
     member: Member | undefined,
   ): Procedure<LogWalk> {
@@ -108,7 +108,7 @@ export class LogWalk {
     while (reached < last) {
       const pieces = yield* scan.next();
       if (pieces === null) break;
-      const found: Found[] = [];
+      const found: WalkedEntry[] = [];
       for (const piece of pieces) {
         if (reached >= last) break;
         if (isDamage(piece)) this.damagedFiles.add(file.name);
@@ -125,10 +125,10 @@ export class LogWalk {
 
   /** A run is sorted by partition, so it is collected first. Damage may join two runs. */
   *#walkRuns(scan: FileScan, { name, listed }: WalkedFile, take: TakeFound): Procedure<boolean> {
-    let run: Extract<Piece, { kind: "frame" }>[] = [];
+    let run: Extract<ScannedPiece, { kind: "frame" }>[] = [];
     let [hasHole, rows] = [false, 0];
     const flush = (): Procedure => {
-      const found: Found[] = [];
+      const found: WalkedEntry[] = [];
       for (const frame of run.sort((a, b) => a.head.index - b.head.index)) {
         if (hasHole) this.#lostBytes = Infinity;
         this.#add(found, frame);
@@ -154,7 +154,7 @@ export class LogWalk {
     return listed === undefined || rows - scan.slotlessFrames === listed.rows;
   }
 
-  #add(found: Found[], { head, entry, packedBytes }: Omit<Found, "lostBytes">): void {
+  #add(found: WalkedEntry[], { head, entry, packedBytes }: Omit<WalkedEntry, "lostBytes">): void {
     if (head.index <= this.#index) return;
     const lostBytes = head.index === this.#index + 1 ? 0 : this.#lostBytes;
     found.push({ head, entry, lostBytes, packedBytes });
@@ -166,7 +166,7 @@ export class LogWalk {
    * After a crash, the last write may be torn. Like a start, this ends the log at the first defect
    * in an entry that nothing shows to have been durable.
    */
-  *#findEnd(durableIndex: number): Procedure<LogEnd> {
+  *#findEnd(durableIndex: number): Procedure<WalkEnd> {
     const { stoppedAt, bases, files } = this.#directory;
     if (stoppedAt !== null && stoppedAt >= durableIndex)
       return { lastIndex: stoppedAt, lostBytes: 0 };
@@ -261,6 +261,6 @@ export class LogWalk {
   }
 }
 
-function isDamage(piece: Piece): boolean {
+function isDamage(piece: ScannedPiece): boolean {
   return piece.kind === "hole" || (piece.kind === "frame" && piece.entry === null);
 }

@@ -23,7 +23,7 @@ import type { GroupChange } from "../../../core/entries/groups.ts";
 import type { PendingOffsets, TransactionChange } from "../../../core/entries/transactions.ts";
 import type { State } from "../../../core/state/state.ts";
 import type { OpenRange } from "../../../core/state/transactions/open-ranges.ts";
-import type { Found, LogEnd } from "./log-walk.ts";
+import type { WalkEnd, WalkedEntry } from "./log-walk.ts";
 
 /** Even a compressed batch has fewer records than this in each byte. */
 const OFFSETS_PER_BYTE = 16;
@@ -36,7 +36,7 @@ const BODILESS: readonly EntryKind[] = [
   ...(["noop", "digest", "clock", "command", "unknown"] as const),
 ];
 
-export class Replay {
+export class StateReplay {
   /** What the state may lack, as text for people. */
   readonly notes: Set<string> = new Set();
   /** Entries that were left out, and must not reach the new archive. */
@@ -66,7 +66,7 @@ export class Replay {
     return this.#lostIndex > 0;
   }
 
-  take({ head, entry, lostBytes }: Found): void {
+  take({ head, entry, lostBytes }: WalkedEntry): void {
     if (head.kind === "recovered") this.#recoveredIndex = head.index;
     if (head.index <= this.#state.end.index) return;
     if (head.index > this.#state.end.index + 1) this.#skip(head.index - 1, lostBytes, head);
@@ -80,7 +80,7 @@ export class Replay {
   }
 
   /** `lostBytes` are those between the last entry that was taken and `end`. */
-  finish(lostBytes: number, end: LogEnd): void {
+  finish(lostBytes: number, end: WalkEnd): void {
     const state = this.#state;
     if (end.lastIndex > state.end.index) this.#skip(end.lastIndex, lostBytes, null);
     if (end.lostBytes > 0) {

@@ -22,10 +22,10 @@ import { ListGaps, RebuiltAborts } from "./aborts.ts";
 import { BackupFill } from "./backup-fill.ts";
 import { baseOf } from "./base.ts";
 import { longestRun } from "./default-run.ts";
-import { type DamagedFiles, type Directory, lostStart, readDirectory } from "./directory.ts";
+import { type DamagedDirectory, type DamagedFiles, lostStart, readDirectory } from "./directory.ts";
 import { Gaps } from "./gaps.ts";
-import { type Found, LogWalk, type TakeFound } from "./log-walk.ts";
-import { Replay } from "./replay.ts";
+import { LogWalk, type TakeFound, type WalkedEntry } from "./log-walk.ts";
+import { StateReplay } from "./replay.ts";
 
 /** A backup that was verified. */
 export interface FillingBackup {
@@ -37,7 +37,7 @@ export interface FillingBackup {
 }
 
 export interface SalvagePlan {
-  readonly directory: Directory;
+  readonly directory: DamagedDirectory;
   readonly self: Member;
   /** The state with which the new log begins, and its checkpoint. */
   readonly state: State;
@@ -82,7 +82,7 @@ export function* planSalvage(
   if (state.membership.members.length > 1) return "members";
   if (state.takeMachine().length > 0) return "needs-all";
   const frames = new Frames(directory, backup, state);
-  const [replay, gaps, lists] = [new Replay(state), new Gaps(state), new ListGaps()];
+  const [replay, gaps, lists] = [new StateReplay(state), new Gaps(state), new ListGaps()];
   const walk = yield* LogWalk.of(
     directory,
     backup?.state.end.index ?? 0,
@@ -156,13 +156,13 @@ class Frames {
   readonly #backup: FillingBackup | null;
   readonly #purgedTo: (id: PartitionId) => number;
 
-  constructor(directory: Directory, backup: FillingBackup | null, state: State) {
+  constructor(directory: DamagedDirectory, backup: FillingBackup | null, state: State) {
     const marks = new Map(marksOf(directory, state).map(({ id, purgedTo }) => [id, purgedTo]));
     this.#backup = backup;
     this.#purgedTo = (id) => marks.get(id) ?? 0;
   }
 
-  read(walk: LogWalk, visit: (found: Found) => void): Procedure<Read> {
+  read(walk: LogWalk, visit: (found: WalkedEntry) => void): Procedure<Read> {
     // biome-ignore lint/correctness/useYield: a procedure need not wait
     return this.run(walk, function* (all) {
       for (const found of all) visit(found);
@@ -191,7 +191,7 @@ class Frames {
 }
 
 /** The later one of the newest checkpoint and the backup's end; else the state of an empty log. */
-function newestState(directory: Directory, backup: FillingBackup | null): State {
+function newestState(directory: DamagedDirectory, backup: FillingBackup | null): State {
   const { checkpoint, owner } = directory;
   const own = checkpoint && State.restore(PRODUCERS_MAX, checkpoint.at, checkpoint.state);
   if (checkpoint !== null && own === null)
@@ -209,27 +209,27 @@ function newestState(directory: Directory, backup: FillingBackup | null): State 
 }
 
 /** A member that was removed may have a log with one other member. */
-function soleMemberOf({ membership }: State, { owner }: Directory): Member | null {
+function soleMemberOf({ membership }: State, { owner }: DamagedDirectory): Member | null {
   const [self, ...others] = membership.members;
   if (self === undefined || others.length > 0) return null;
   return owner === null || self.id === memberId(nameOf(self.id), owner.instanceId) ? self : null;
 }
 
 /** A recovered log begins with the member's earlier instance, and the entry with the new one may be lost. */
-function formerSelfIn({ membership }: State, { nodeName }: Directory): Member | null {
+function formerSelfIn({ membership }: State, { nodeName }: DamagedDirectory): Member | null {
   const [self, ...others] = membership.members;
   return self !== undefined && others.length === 0 && nameOf(self.id) === nodeName ? self : null;
 }
 
 /** 0 if the log was never recovered. A lost entry may have been a recovery. */
-function termOfLastRecovery({ membership: { founding } }: State, replay: Replay): number {
+function termOfLastRecovery({ membership: { founding } }: State, replay: StateReplay): number {
   if (replay.isTableStale) return Infinity;
   return founding === undefined ? 0 : firstTermOf(founding);
 }
 
 /** Without the archive's manifest, any tombstone may have been purged. */
 function marksOf(
-  { archive, files, durableIndex }: Directory,
+  { archive, files, durableIndex }: DamagedDirectory,
   state: State,
 ): ArchiveSummary["marks"] {
   if (archive !== null) return archive.summary.marks;
@@ -245,7 +245,7 @@ function marksOf(
 }
 
 function summaryOf(
-  directory: Directory,
+  directory: DamagedDirectory,
   state: State,
   filled: ReadonlySet<PartitionId>,
 ): ArchiveSummary {

@@ -2,7 +2,7 @@
 // read others.
 
 import { viewOf } from "../../base/encoding/bytes.ts";
-import { check, type Input, type Output } from "./streams.ts";
+import { check, type Input, type OutputBuffer } from "./streams.ts";
 
 const MAGIC = 0x184d_2204;
 /** Version 1 with independent blocks. */
@@ -12,7 +12,7 @@ const CONTENT_SIZE = 0x08;
 const CONTENT_CHECKSUM = 0x04;
 const UNCOMPRESSED = 0x8000_0000;
 
-export function unlz4(input: Input, output: Output): void {
+export function unlz4(input: Input, output: OutputBuffer): void {
   check(input.uint(4) === MAGIC);
   const flags = input.byte();
   check((flags & ~(BLOCK_CHECKSUMS | CONTENT_SIZE | CONTENT_CHECKSUM)) === REQUIRED_FLAGS);
@@ -34,7 +34,7 @@ export function unlz4(input: Input, output: Output): void {
   check(input.left === 0 && (declared === 0 || declared === output.length));
 }
 
-function readBlock(input: Input, output: Output): void {
+function readBlock(input: Input, output: OutputBuffer): void {
   for (;;) {
     const token = input.byte();
     output.literal(input, readLength(input, token >> 4));

@@ -2,14 +2,14 @@
 // snappy-java ("xerial").
 
 import { readU32 } from "../../base/encoding/bytes.ts";
-import { check, type Input, type Output } from "./streams.ts";
+import { check, type Input, type OutputBuffer } from "./streams.ts";
 
 /** 0x82 and "SNA". No raw block or chunk can begin like this. */
 const XERIAL_MAGIC = 0x8253_4e41;
 /** "PPY" and a zero. */
 const XERIAL_MAGIC_END = 0x5050_5900;
 
-export function unsnappy(input: Input, output: Output): void {
+export function unsnappy(input: Input, output: OutputBuffer): void {
   if (input.left < 4 || readU32(input.bytes, 0) !== XERIAL_MAGIC) readBlock(input, output);
   while (input.left > 0) {
     const length = readU32(input.bytes, input.skip(4));
@@ -19,7 +19,7 @@ export function unsnappy(input: Input, output: Output): void {
   }
 }
 
-function readBlock(input: Input, output: Output): void {
+function readBlock(input: Input, output: OutputBuffer): void {
   let declared = 0;
   for (let shift = 0, byte = 128; byte >= 128; shift += 7) {
     check(shift < 35);

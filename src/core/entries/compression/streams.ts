@@ -57,7 +57,7 @@ export class Input {
   }
 }
 
-export class Output {
+export class OutputBuffer {
   bytes: Uint8Array;
   length = 0;
   /** Copies cannot reach before this position. */
@@ -119,7 +119,7 @@ export class Output {
   }
 }
 
-export type Decompressor = (input: Input, output: Output) => void;
+export type Decompressor = (input: Input, output: OutputBuffer) => void;
 
 /** The result is a view of `memory` if it fits there. */
 export function decompress(
@@ -128,7 +128,7 @@ export function decompress(
   bytesMax: number,
   memory: Uint8Array = new Uint8Array(Math.min(4 * packed.length, bytesMax)),
 ): Uint8Array | UnpackFailure {
-  const output = new Output(memory, bytesMax);
+  const output = new OutputBuffer(memory, bytesMax);
   return orFailure(() => {
     decompressor(new Input(packed), output);
     return output.bytes.subarray(0, output.length);

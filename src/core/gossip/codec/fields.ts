@@ -23,20 +23,20 @@ const NO_ADDRESS: Address = { ip: EMPTY_BYTES, port: 0 };
 export function readFields(
   bytes: FrozenBytes,
   at: number,
-): { readonly fields: Fields; readonly end: number } | Short | "malformed" {
+): { readonly fields: MsgpackFields; readonly end: number } | Short | "malformed" {
   const reading = readMsgpack(bytes, at);
   if (reading === "malformed" || "neededBytes" in reading) return reading;
-  const fields = Fields.of(reading.value);
+  const fields = MsgpackFields.of(reading.value);
   return fields === null ? "malformed" : { fields, end: reading.end };
 }
 
 /** Reads the map at `at`. Like stock agents, ignores what follows it. */
-export function readOnlyFields(bytes: FrozenBytes, at: number): Fields | null {
+export function readOnlyFields(bytes: FrozenBytes, at: number): MsgpackFields | null {
   const map = readOnlyMap(bytes, at);
-  return map === null ? null : new Fields(map);
+  return map === null ? null : new MsgpackFields(map);
 }
 
-export class Fields {
+export class MsgpackFields {
   readonly #map: ReadonlyMap<string, MsgpackValue>;
   #broken: DropReason | null = null;
 
@@ -44,8 +44,8 @@ export class Fields {
     this.#map = map;
   }
 
-  static of(value: MsgpackValue): Fields | null {
-    return value instanceof Map ? new Fields(value) : null;
+  static of(value: MsgpackValue): MsgpackFields | null {
+    return value instanceof Map ? new MsgpackFields(value) : null;
   }
 
   /** Returns `value`, or the reason when one of the fields read so far was invalid. */

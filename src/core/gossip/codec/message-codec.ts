@@ -12,7 +12,7 @@ import type {
   Versions,
 } from "../messages.ts";
 import type { DropReason } from "../protocol.ts";
-import { type Fields, readOnlyFields } from "./fields.ts";
+import { type MsgpackFields, readOnlyFields } from "./fields.ts";
 import { MsgpackWriter } from "./msgpack.ts";
 import { decodeSerf, encodeSerf } from "./serf-codec.ts";
 
@@ -154,7 +154,10 @@ export function decodeMessage(bytes: FrozenBytes): PacketMessage | StreamError |
   return fields === null ? "malformed" : decodeByType(type, fields);
 }
 
-function decodeByType(type: number, fields: Fields): PacketMessage | StreamError | DropReason {
+function decodeByType(
+  type: number,
+  fields: MsgpackFields,
+): PacketMessage | StreamError | DropReason {
   switch (type) {
     case TYPE.ping:
       return fields.finish({ kind: "ping", ...askOf(fields) });
@@ -190,7 +193,7 @@ function decodeByType(type: number, fields: Fields): PacketMessage | StreamError
   }
 }
 
-function askOf(fields: Fields): Omit<Ping, "kind"> {
+function askOf(fields: MsgpackFields): Omit<Ping, "kind"> {
   return {
     sequence: fields.u32("SeqNo"),
     node: fields.maybeName("Node"),
@@ -199,6 +202,6 @@ function askOf(fields: Fields): Omit<Ping, "kind"> {
   };
 }
 
-function claimOf(fields: Fields): Pick<Alive, "incarnation" | "node"> {
+function claimOf(fields: MsgpackFields): Pick<Alive, "incarnation" | "node"> {
   return { incarnation: fields.incarnation("Incarnation"), node: fields.name("Node") };
 }

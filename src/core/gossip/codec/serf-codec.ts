@@ -8,13 +8,13 @@ import type {
   LamportTime,
   Query,
   QueryResponse,
-  Relay,
+  RelayMessage,
   SerfMessage,
   SerfState,
-  UserEvent,
+  UserEventMessage,
 } from "../messages.ts";
 import type { DropReason } from "../protocol.ts";
-import { asName, Fields, readFields, readOnlyFields, U32_MAX } from "./fields.ts";
+import { asName, MsgpackFields, readFields, readOnlyFields, U32_MAX } from "./fields.ts";
 import { type MsgpackValue, MsgpackWriter } from "./msgpack.ts";
 
 const LEAVE_INTENT = 0;
@@ -113,7 +113,7 @@ export function decodeSerf(bytes: FrozenBytes, at: number): SerfMessage | DropRe
   return fields === null ? "malformed" : decodeByType(type, fields);
 }
 
-function decodeByType(type: number, fields: Fields): SerfMessage | DropReason {
+function decodeByType(type: number, fields: MsgpackFields): SerfMessage | DropReason {
   switch (type) {
     case LEAVE_INTENT:
       return fields.finish({
@@ -139,7 +139,7 @@ function decodeByType(type: number, fields: Fields): SerfMessage | DropReason {
   }
 }
 
-function decodeState(fields: Fields): SerfState | DropReason {
+function decodeState(fields: MsgpackFields): SerfState | DropReason {
   const events = fields.list("Events").map((slot) => {
     return slot === null ? null : decodeSlot(slot, fields);
   });
@@ -155,7 +155,7 @@ function decodeState(fields: Fields): SerfState | DropReason {
   return fields.finish(state);
 }
 
-function timesOf(fields: Fields): ReadonlyMap<NodeId, LamportTime> {
+function timesOf(fields: MsgpackFields): ReadonlyMap<NodeId, LamportTime> {
   const times = new Map<NodeId, LamportTime>();
   for (const [name, time] of fields.entries("StatusLTimes")) {
     if (isCount(time)) times.set(name as NodeId, time as LamportTime);
@@ -164,7 +164,7 @@ function timesOf(fields: Fields): ReadonlyMap<NodeId, LamportTime> {
   return times;
 }
 
-function namesOf(values: readonly MsgpackValue[], fields: Fields): readonly NodeId[] {
+function namesOf(values: readonly MsgpackValue[], fields: MsgpackFields): readonly NodeId[] {
   const names: NodeId[] = [];
   for (const value of values) {
     const name = asName(value);
@@ -174,8 +174,8 @@ function namesOf(values: readonly MsgpackValue[], fields: Fields): readonly Node
   return names;
 }
 
-function decodeSlot(value: MsgpackValue, state: Fields): EventSlot | null {
-  const fields = Fields.of(value);
+function decodeSlot(value: MsgpackValue, state: MsgpackFields): EventSlot | null {
+  const fields = MsgpackFields.of(value);
   const slot = fields?.finish({
     time: fields.time("LTime"),
     events: fields.list("Events").map((event) => decodeSlotEvent(event, state)),
@@ -185,15 +185,15 @@ function decodeSlot(value: MsgpackValue, state: Fields): EventSlot | null {
   return null;
 }
 
-function decodeSlotEvent(value: MsgpackValue, state: Fields): EventSlot["events"][number] {
-  const fields = Fields.of(value);
+function decodeSlotEvent(value: MsgpackValue, state: MsgpackFields): EventSlot["events"][number] {
+  const fields = MsgpackFields.of(value);
   const event = fields?.finish({ name: fields.text("Name"), payload: fields.raw("Payload") });
   if (event !== undefined && typeof event !== "string") return event;
   state.refuse();
   return { name: "", payload: EMPTY_BYTES };
 }
 
-function decodeUserEvent(fields: Fields): UserEvent | DropReason {
+function decodeUserEvent(fields: MsgpackFields): UserEventMessage | DropReason {
   return fields.finish({
     kind: "user-event",
     time: fields.time("LTime"),
@@ -203,7 +203,7 @@ function decodeUserEvent(fields: Fields): UserEvent | DropReason {
   });
 }
 
-function decodeQuery(fields: Fields): Query | DropReason {
+function decodeQuery(fields: MsgpackFields): Query | DropReason {
   const filters: FrozenBytes[] = [];
   for (const filter of fields.list("Filters")) {
     if (filter instanceof Uint8Array) filters.push(filter);
@@ -224,7 +224,7 @@ function decodeQuery(fields: Fields): Query | DropReason {
   });
 }
 
-function decodeResponse(fields: Fields): QueryResponse | DropReason {
+function decodeResponse(fields: MsgpackFields): QueryResponse | DropReason {
   return fields.finish({
     kind: "query-response",
     time: fields.time("LTime"),
@@ -235,14 +235,14 @@ function decodeResponse(fields: Fields): QueryResponse | DropReason {
   });
 }
 
-function decodeRelay(bytes: FrozenBytes, at: number): Relay | DropReason {
+function decodeRelay(bytes: FrozenBytes, at: number): RelayMessage | DropReason {
   const reading = readFields(bytes, at);
   if (reading === "malformed" || !("fields" in reading)) return "malformed";
   const message = decodeSerf(bytes, reading.end);
   if (typeof message === "string") return message;
   if (message.kind === "relay") return "too-deep";
   const { fields } = reading;
-  const destination = new Fields(fields.entries("DestAddr"));
+  const destination = new MsgpackFields(fields.entries("DestAddr"));
   const place = destination.finish({
     to: destination.address("IP", "Port"),
     zone: destination.text("Zone"),

@@ -5,7 +5,7 @@
 import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { MemberState, NodeRecord, PushPull, SerfState, StreamMessage } from "../messages.ts";
 import type { DropReason } from "../protocol.ts";
-import { type Fields, readFields } from "./fields.ts";
+import { type MsgpackFields, readFields } from "./fields.ts";
 import { decodeMessage, encodeMessage, encodeVersions, TYPE } from "./message-codec.ts";
 import { MsgpackWriter, readMsgpack, type Short } from "./msgpack.ts";
 import { decodeCompressed, encodeCompressed } from "./packet-codec.ts";
@@ -40,7 +40,7 @@ function writeRecord(to: MsgpackWriter, record: NodeRecord): void {
   to.text("Vsn").raw(encodeVersions(record.versions));
 }
 
-function decodeRecord(fields: Fields): NodeRecord | DropReason {
+function decodeRecord(fields: MsgpackFields): NodeRecord | DropReason {
   const state = STATES[fields.count("State", STATES.length - 1)];
   return fields.finish({
     node: fields.name("Name"),

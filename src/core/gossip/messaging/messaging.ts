@@ -14,20 +14,20 @@ import type {
   LamportTime,
   Query,
   QueryResponse,
-  Relay,
+  RelayMessage,
   SerfState,
-  UserEvent,
+  UserEventMessage,
 } from "../messages.ts";
-import type { DropReason, GossipEvent, GossipRequestId, Question } from "../protocol.ts";
+import type { DropReason, GossipInput, GossipRequestId, Question } from "../protocol.ts";
 import type { ReplyBudget } from "../reply-budget.ts";
 import { OwnQueries, type QueryListener } from "./own-queries.ts";
 import { INTERNAL_PREFIX, type InternalAnswer, QUERY_TIMEOUT_MAX, Queries } from "./queries.ts";
 import { UserEvents } from "./user-events.ts";
 
-export interface ReceivedMessage {
+export interface ReceivedGossip {
   /** The packet's source address, which may be forged. */
   readonly from: Address;
-  readonly message: UserEvent | Query | QueryResponse | Relay;
+  readonly message: UserEventMessage | Query | QueryResponse | RelayMessage;
   /** The whole encoded message, type byte first. */
   readonly bytes: FrozenBytes;
   readonly budget: ReplyBudget;
@@ -44,7 +44,7 @@ const KEYS_REFUSED = encodeKeyResponse({
   succeeded: false,
 });
 
-type Request = Extract<GossipEvent, { kind: "user-event" | "query" | "answer-query" }>;
+type Request = Extract<GossipInput, { kind: "user-event" | "query" | "answer-query" }>;
 
 /** The clocks of user events and queries, which a push/pull carries beside ours. */
 export interface SerfClocks {
@@ -88,7 +88,7 @@ export class Messaging {
   }
 
   /** Returns a reason when the message was ignored and no correct member sends it. */
-  receive(now: Instant, { message, bytes, budget }: ReceivedMessage): DropReason | null {
+  receive(now: Instant, { message, bytes, budget }: ReceivedGossip): DropReason | null {
     switch (message.kind) {
       case "user-event":
         return this.#events.receive(now, message, bytes);

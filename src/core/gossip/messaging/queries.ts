@@ -16,7 +16,7 @@ import {
   QUERY_NO_BROADCAST,
   type Query,
   type QueryResponse,
-  type Relay,
+  type RelayMessage,
 } from "../messages.ts";
 import type { DropReason, QueryId } from "../protocol.ts";
 import { AnswerAllowance, type ReplyBudget } from "../reply-budget.ts";
@@ -113,7 +113,7 @@ export class Queries {
   }
 
   /** Forwards another member's answer. It is shorter than the message that contained it. */
-  relay(now: Instant, { to, message }: Relay, budget: ReplyBudget): DropReason | null {
+  relay(now: Instant, { to, message }: RelayMessage, budget: ReplyBudget): DropReason | null {
     if (message.kind !== "query-response" || to.port === 0) return "malformed";
     if (sameAddress(to, this.#parts.self.address)) return this.#parts.own.receive(now, message);
     const bytes = encodeMessage({ kind: "user", message });
@@ -195,7 +195,7 @@ export class Queries {
     const straight = encodeMessage({ kind: "user", message: response });
     if (!maySend(straight.length)) return false;
     this.#parts.outbox.packet(source, [straight], false);
-    const relay: Relay = {
+    const relay: RelayMessage = {
       kind: "relay",
       to: source,
       zone: "",

@@ -12,9 +12,9 @@ import {
   type LamportTime,
   PACKET_BYTES_TARGET,
   type SerfState,
-  type UserEvent,
+  type UserEventMessage,
 } from "../messages.ts";
-import type { Outbox } from "../outbox.ts";
+import type { GossipOutbox } from "../outbox.ts";
 import type { DropReason, GossipProfile } from "../protocol.ts";
 import type { Rumors } from "../swim/rumors.ts";
 import { Recent } from "./recent.ts";
@@ -29,13 +29,13 @@ type EventItem = EventSlot["events"][number];
 export class UserEvents {
   readonly #clock: LamportClock;
   readonly #rumors: Rumors;
-  readonly #outbox: Outbox;
+  readonly #outbox: GossipOutbox;
   readonly #recent: Recent<EventItem>;
   readonly #coalescing: Coalescing;
   /** Events before this time that arrive in a push/pull are not delivered. */
   #deliveredFrom = 0 as LamportTime;
 
-  constructor(profile: GossipProfile, clock: LamportClock, rumors: Rumors, outbox: Outbox) {
+  constructor(profile: GossipProfile, clock: LamportClock, rumors: Rumors, outbox: GossipOutbox) {
     this.#clock = clock;
     this.#rumors = rumors;
     this.#outbox = outbox;
@@ -61,7 +61,7 @@ export class UserEvents {
   /** Sends an event to all members, ourselves included. False when it is too large. */
   maybeSend(now: Instant, name: string, payload: FrozenBytes, coalesce: boolean): boolean {
     const time = this.#clock.time as LamportTime;
-    const event: UserEvent = { kind: "user-event", time, name, payload, coalesce };
+    const event: UserEventMessage = { kind: "user-event", time, name, payload, coalesce };
     if (encodeSerf(event).length > USER_EVENT_BYTES_MAX) return false;
     this.#clock.tick();
     this.#recent.add(this.#clock.time, time, { name, payload });
@@ -71,7 +71,7 @@ export class UserEvents {
   }
 
   /** Forwards new events unchanged. */
-  receive(now: Instant, event: UserEvent, bytes: Uint8Array): DropReason | null {
+  receive(now: Instant, event: UserEventMessage, bytes: Uint8Array): DropReason | null {
     const reason = this.#receive(now, event, true);
     if (reason !== null) return reason === "seen" ? null : reason;
     if (bytes.length > PASSED_BYTES_MAX) return "too-large";
@@ -91,7 +91,13 @@ export class UserEvents {
     for (const slot of events) {
       for (const { name, payload } of slot?.events ?? []) {
         const time = slot?.time ?? (0 as LamportTime);
-        const event: UserEvent = { kind: "user-event", time, name, payload, coalesce: false };
+        const event: UserEventMessage = {
+          kind: "user-event",
+          time,
+          name,
+          payload,
+          coalesce: false,
+        };
         const reason = this.#receive(now, event, time >= this.#deliveredFrom);
         if (reason !== null && reason !== "seen") reasons.push(reason);
       }
@@ -108,7 +114,11 @@ export class UserEvents {
     this.#coalescing.flush();
   }
 
-  #receive(now: Instant, event: UserEvent, isDelivered: boolean): DropReason | "seen" | null {
+  #receive(
+    now: Instant,
+    event: UserEventMessage,
+    isDelivered: boolean,
+  ): DropReason | "seen" | null {
     if (!this.#clock.maybeWitness(event.time)) return "time-jump";
     // Copied, because the buffer belongs to the host.
     const payload = freeze(event.payload.slice());
@@ -118,12 +128,12 @@ export class UserEvents {
     return null;
   }
 
-  #deliverOrCoalesce(now: Instant, event: UserEvent): void {
+  #deliverOrCoalesce(now: Instant, event: UserEventMessage): void {
     if (event.coalesce) this.#coalescing.add(now, event);
     else this.#deliver(event);
   }
 
-  #deliver(event: UserEvent): void {
+  #deliver(event: UserEventMessage): void {
     this.#outbox.deliver(event);
   }
 
@@ -139,14 +149,14 @@ export const COALESCED_MAX = 512;
 export class Coalescing {
   readonly #period: Micros;
   readonly #quiet: Micros;
-  readonly #deliver: (event: UserEvent) => void;
+  readonly #deliver: (event: UserEventMessage) => void;
   /** By name, in the order of their first event; only events of the latest time. */
-  readonly #latest = new Map<string, UserEvent[]>();
+  readonly #latest = new Map<string, UserEventMessage[]>();
   #count = 0;
   #endsAt: Instant = NEVER;
   #quietAt: Instant = NEVER;
 
-  constructor(period: Micros, quiet: Micros, deliver: (event: UserEvent) => void) {
+  constructor(period: Micros, quiet: Micros, deliver: (event: UserEventMessage) => void) {
     this.#period = period;
     this.#quiet = quiet;
     this.#deliver = deliver;
@@ -157,7 +167,7 @@ export class Coalescing {
   }
 
   /** Keeps all events of the latest Lamport time of a name and drops earlier ones. */
-  add(now: Instant, event: UserEvent): void {
+  add(now: Instant, event: UserEventMessage): void {
     if (this.#count >= COALESCED_MAX) this.flush();
     if (this.#endsAt === NEVER) this.#endsAt = after(now, this.#period);
     this.#quietAt = after(now, this.#quiet);

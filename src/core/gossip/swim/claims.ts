@@ -21,7 +21,7 @@ import type {
   Versions,
 } from "../messages.ts";
 
-export interface Standing {
+export interface MemberStanding {
   readonly state: MemberState;
   readonly incarnation: Incarnation;
 }
@@ -34,7 +34,7 @@ export interface Announcement {
 }
 
 export interface Belief {
-  readonly standing: Standing;
+  readonly standing: MemberStanding;
   readonly announcement: Announcement;
 }
 
@@ -53,7 +53,7 @@ export const INCARNATION_FIRST_MAX = 0x8000_0000;
 const GRAVITY: Readonly<Record<MemberState, number>> = { alive: 0, suspect: 1, dead: 2, left: 3 };
 
 /** Positive when `a` wins; 0 only when both are equal. */
-export function compareStandings(a: Standing, b: Standing): number {
+export function compareStandings(a: MemberStanding, b: MemberStanding): number {
   return a.incarnation - b.incarnation || GRAVITY[a.state] - GRAVITY[b.state];
 }
 
@@ -95,7 +95,7 @@ export function believe(belief: Belief, claim: MemberUpdate): Belief {
 }
 
 /** The standing that a claim states. A member that declares itself dead has left. */
-export function standingOf(claim: MemberUpdate): Standing {
+export function standingOf(claim: MemberUpdate): MemberStanding {
   const { incarnation } = claim;
   if (claim.kind !== "dead") return { state: claim.kind, incarnation };
   return { state: claim.from === claim.node ? "left" : "dead", incarnation };

@@ -8,7 +8,7 @@ import type { UsesBasic } from "../basic-parts.ts";
 import { COMPOUND_BYTES, COMPOUND_BYTES_PER_PART } from "../codec/packet-codec.ts";
 import { COMPOUND_PARTS_MAX, PACKET_BYTES_TARGET } from "../messages.ts";
 import { PeriodicTimer } from "../periodic-timer.ts";
-import type { Member } from "./roster.ts";
+import type { SwimMember } from "./roster.ts";
 
 /** Peers with this protocol version or a later one accept a checksum. */
 const CRC_PROTOCOL = 5;
@@ -52,11 +52,11 @@ export class Disseminator {
   }
 
   /** Sends only `parts`, with a checksum if the member accepts one. */
-  sendTo(member: Member, parts: readonly FrozenBytes[]): void {
+  sendTo(member: SwimMember, parts: readonly FrozenBytes[]): void {
     this.#parts.outbox.packet(member.announcement.address, parts, takesCrc(member));
   }
 
-  #sendRumors(now: Instant, target: Member): void {
+  #sendRumors(now: Instant, target: SwimMember): void {
     const rumors = this.#parts.rumors.take(
       now,
       PACKET_BYTES_TARGET - COMPOUND_BYTES,
@@ -71,6 +71,6 @@ export function compoundBytes(parts: readonly FrozenBytes[]): number {
   return parts.reduce((sum, { length }) => sum + length + COMPOUND_BYTES_PER_PART, COMPOUND_BYTES);
 }
 
-function takesCrc({ announcement }: Member): boolean {
+function takesCrc({ announcement }: SwimMember): boolean {
   return announcement.versions.protocolMax >= CRC_PROTOCOL;
 }

@@ -10,7 +10,7 @@ import { encodeMessage } from "../codec/message-codec.ts";
 import { PACKET_BYTES_TARGET, type Ping } from "../messages.ts";
 import { PeriodicTimer } from "../periodic-timer.ts";
 import type { Disseminator } from "./disseminator.ts";
-import type { Member } from "./roster.ts";
+import type { SwimMember } from "./roster.ts";
 import type { SwimMembers } from "./swim-members.ts";
 
 /** The first protocol versions that answer pings on streams, and that send nacks. */
@@ -21,7 +21,7 @@ const NACK_PROTOCOL = 4;
 const LOSS_NOTICE_INTERVAL = millis(60_000);
 
 interface Probe {
-  readonly target: Member;
+  readonly target: SwimMember;
   readonly sequence: number;
   readonly askedAt: Instant;
   /** When to ask other members to ping the target; null once they were asked. */
@@ -34,12 +34,12 @@ interface Probe {
 
 /** A ping to send on a stream, because packets brought no ack. */
 export interface StreamPing {
-  readonly target: Member;
+  readonly target: SwimMember;
   readonly ping: Ping;
 }
 
 export interface ProbeAnswer {
-  readonly target: Member;
+  readonly target: SwimMember;
   /** Null when the ack may have come through another member. */
   readonly roundTrip: Micros | null;
 }
@@ -146,7 +146,7 @@ export class Prober {
   /**
    * The ping carries the suspicion, because the suspect may not know of it yet (Lifeguard, IV-C).
    */
-  #ping(now: Instant, target: Member, ping: Ping): void {
+  #ping(now: Instant, target: SwimMember, ping: Ping): void {
     const { tellsSuspects } = this.#parts.profile;
     const accusation = tellsSuspects ? this.#parts.swim.accusationOf(target.node) : null;
     const packed = encodeMessage(ping);
@@ -157,7 +157,7 @@ export class Prober {
     this.#parts.disseminator.send(now, target.announcement.address, [packed], PACKET_BYTES_TARGET);
   }
 
-  #pingOf({ node }: Member, sequence: number): Ping {
+  #pingOf({ node }: SwimMember, sequence: number): Ping {
     const { node: sourceNode, address: source } = this.#parts.self;
     return { kind: "ping", sequence, node, source, sourceNode };
   }
@@ -165,7 +165,7 @@ export class Prober {
   #askOthers(now: Instant, probe: Probe): StreamPing | null {
     const { target, sequence } = probe;
     probe.indirectAt = null;
-    const isWanted = (member: Member) => member.state === "alive" && member !== target;
+    const isWanted = (member: SwimMember) => member.state === "alive" && member !== target;
     for (const peer of this.#parts.roster.pick(this.#parts.profile.indirectChecks, isWanted)) {
       const nack = peer.announcement.versions.protocolMax >= NACK_PROTOCOL;
       if (nack) probe.nacksExpected += 1;
@@ -203,7 +203,7 @@ export class Prober {
     this.#parts.swim.suspect(now, probe.target);
   }
 
-  #reportLostPackets(now: Instant, { node }: Member): void {
+  #reportLostPackets(now: Instant, { node }: SwimMember): void {
     if (now < this.#nextNoticeAt) return;
     this.#nextNoticeAt = after(now, LOSS_NOTICE_INTERVAL);
     const facts = { member: node };

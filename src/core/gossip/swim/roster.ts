@@ -7,7 +7,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { Coordinate } from "../codec/coordinate.ts";
 import type { LamportTime, MemberState } from "../messages.ts";
 import type { MemberStatus } from "../protocol.ts";
-import type { Announcement, Belief, Standing } from "./claims.ts";
+import type { Announcement, Belief, MemberStanding } from "./claims.ts";
 import type { Suspicion } from "./suspicion.ts";
 
 /** The latest intent about a member: the later time wins, and at the same time the leave. */
@@ -17,7 +17,7 @@ export interface LastIntent {
 }
 
 /** One other member. Each group of fields is written by the file that owns it. */
-export class Member {
+export class SwimMember {
   readonly node: NodeId;
   /** swim-members.ts: the belief, when its state last changed, and the running suspicion. */
   belief: Belief;
@@ -43,7 +43,7 @@ export class Member {
     return this.belief.standing.state;
   }
 
-  get standing(): Standing {
+  get standing(): MemberStanding {
     return this.belief.standing;
   }
 
@@ -58,10 +58,10 @@ export class Member {
 }
 
 export class Roster {
-  readonly #members = new Map<NodeId, Member>();
-  readonly #departed = new Set<Member>();
-  readonly #suspected = new Set<Member>();
-  readonly #pruning = new Set<Member>();
+  readonly #members = new Map<NodeId, SwimMember>();
+  readonly #departed = new Set<SwimMember>();
+  readonly #suspected = new Set<SwimMember>();
+  readonly #pruning = new Set<SwimMember>();
   readonly #order: ProbeOrder;
   readonly #targets: Prng;
   readonly #countMax: number;
@@ -74,12 +74,12 @@ export class Roster {
     this.#targets = prng.fork("gossip.targets");
   }
 
-  get(node: NodeId): Member | null {
+  get(node: NodeId): SwimMember | null {
     return this.#members.get(node) ?? null;
   }
 
   /** In the order in which we met them. */
-  get members(): Iterable<Member> {
+  get members(): Iterable<SwimMember> {
     return this.#members.values();
   }
 
@@ -91,21 +91,21 @@ export class Roster {
     return this.#members.size - this.#departed.size;
   }
 
-  get departed(): Iterable<Member> {
+  get departed(): Iterable<SwimMember> {
     return this.#departed;
   }
 
-  get suspected(): Iterable<Member> {
+  get suspected(): Iterable<SwimMember> {
     return this.#suspected;
   }
 
   /** The members that are erased at their pruneAt. */
-  get pruning(): Iterable<Member> {
+  get pruning(): Iterable<SwimMember> {
     return this.#pruning;
   }
 
   /** Null cancels the erasing. */
-  setPruneAt(member: Member, at: Instant | null): void {
+  setPruneAt(member: SwimMember, at: Instant | null): void {
     member.pruneAt = at;
     if (at === null) this.#pruning.delete(member);
     else this.#pruning.add(member);
@@ -124,16 +124,16 @@ export class Roster {
   /**
    * Adds a new member that is present. Null when the table is full and no old entry can be dropped.
    */
-  maybeAdd(node: NodeId, belief: Belief, now: Instant): Member | null {
+  maybeAdd(node: NodeId, belief: Belief, now: Instant): SwimMember | null {
     assert(!this.#members.has(node), "a member is added once", node);
     if (this.#members.size >= this.#countMax && !this.#maybeForgetOne(now)) return null;
-    const member = new Member(node, belief, now);
+    const member = new SwimMember(node, belief, now);
     this.#members.set(node, member);
     this.#order.insert(node);
     return member;
   }
 
-  erase(member: Member): void {
+  erase(member: SwimMember): void {
     this.#members.delete(member.node);
     this.#departed.delete(member);
     this.#suspected.delete(member);
@@ -142,7 +142,7 @@ export class Roster {
   }
 
   /** Updates the indexes after the state of `member` has changed from `before`. */
-  stateChanged(member: Member, before: MemberState, now: Instant): void {
+  stateChanged(member: SwimMember, before: MemberState, now: Instant): void {
     member.changedAt = now;
     const wasPresent = before === "alive" || before === "suspect";
     if (member.state === "suspect") this.#suspected.add(member);
@@ -158,38 +158,38 @@ export class Roster {
   }
 
   /** Null when no member is present. */
-  nextToProbe(): Member | null {
+  nextToProbe(): SwimMember | null {
     const node = this.#order.take(() => true);
     return node === null ? null : this.get(node as NodeId);
   }
 
   /** Picks up to `count` random members among those that match. */
-  pick(count: number, isWanted: (member: Member) => boolean): Member[] {
-    const eligible: Member[] = [];
+  pick(count: number, isWanted: (member: SwimMember) => boolean): SwimMember[] {
+    const eligible: SwimMember[] = [];
     for (const member of this.#members.values()) if (isWanted(member)) eligible.push(member);
     const picked = Math.min(count, eligible.length);
     for (let at = 0; at < picked; at++) {
       const other = at + this.#targets.below(eligible.length - at);
-      const drawn = eligible[other] as Member;
-      eligible[other] = eligible[at] as Member;
+      const drawn = eligible[other] as SwimMember;
+      eligible[other] = eligible[at] as SwimMember;
       eligible[at] = drawn;
     }
     return eligible.slice(0, picked);
   }
 
   /** Rumors go to members that are present and to those that died recently, which may refute it. */
-  isGossipTarget(now: Instant, member: Member): boolean {
+  isGossipTarget(now: Instant, member: SwimMember): boolean {
     if (member.isPresent) return true;
     return member.state === "dead" && this.#isLatelyDeparted(now, member);
   }
 
-  #isLatelyDeparted(now: Instant, member: Member): boolean {
+  #isLatelyDeparted(now: Instant, member: SwimMember): boolean {
     return now < after(member.changedAt, this.#gossipToTheDead);
   }
 
   /** Drops the member that departed first, unless that was recently. */
   #maybeForgetOne(now: Instant): boolean {
-    let first: Member | null = null;
+    let first: SwimMember | null = null;
     for (const member of this.#departed) {
       if (first === null || member.changedAt < first.changedAt) first = member;
     }

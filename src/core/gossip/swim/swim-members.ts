@@ -25,7 +25,7 @@ import {
   type MemberUpdate,
   standingOf,
 } from "./claims.ts";
-import type { Member } from "./roster.ts";
+import type { SwimMember } from "./roster.ts";
 import { Suspicion } from "./suspicion.ts";
 
 type SwimParts = UsesBasic<"profile" | "self" | "roster" | "rumors" | "awareness"> & {
@@ -93,7 +93,7 @@ export class SwimMembers {
   }
 
   /** Our own probe of `member` has failed. */
-  suspect(now: Instant, member: Member): void {
+  suspect(now: Instant, member: SwimMember): void {
     this.receive(now, this.#suspicionOf(member));
   }
 
@@ -124,7 +124,7 @@ export class SwimMembers {
     }
   }
 
-  #suspicionOf({ node, standing: { incarnation } }: Member): Suspect {
+  #suspicionOf({ node, standing: { incarnation } }: SwimMember): Suspect {
     return { kind: "suspect", node, incarnation, from: this.#parts.self.node };
   }
 
@@ -159,14 +159,14 @@ export class SwimMembers {
   }
 
   /** A name belongs to one address until its owner has left or has been dead for long enough. */
-  #mayBeAt(now: Instant, member: Member, { address }: Alive): boolean {
+  #mayBeAt(now: Instant, member: SwimMember, { address }: Alive): boolean {
     if (sameAddress(address, member.announcement.address)) return true;
     if (member.state === "left") return true;
     const reclaimedAt = after(member.changedAt, this.#parts.profile.deadNodeReclaim);
     return member.state === "dead" && now >= reclaimedAt;
   }
 
-  #apply(now: Instant, member: Member, claim: MemberUpdate): void {
+  #apply(now: Instant, member: SwimMember, claim: MemberUpdate): void {
     if (this.#maybeConfirm(member, claim)) return;
     const { belief: before, isPresent: wasPresent } = member;
     member.belief = believe(before, claim);
@@ -182,7 +182,7 @@ export class SwimMembers {
   }
 
   /** Counts another confirmation of the running suspicion; each is passed on once. */
-  #maybeConfirm({ standing, suspicion }: Member, claim: MemberUpdate): boolean {
+  #maybeConfirm({ standing, suspicion }: SwimMember, claim: MemberUpdate): boolean {
     if (claim.kind !== "suspect" || suspicion === null) return false;
     if (compareStandings(standingOf(claim), standing) !== 0) return false;
     if (suspicion.maybeConfirm(claim.from)) this.#parts.rumors.broadcast(claim);
@@ -191,8 +191,8 @@ export class SwimMembers {
 
   #standingChanged(
     now: Instant,
-    member: Member,
-    before: Member["state"],
+    member: SwimMember,
+    before: SwimMember["state"],
     claim: MemberUpdate,
   ): void {
     const wasPresent = before === "alive" || before === "suspect";

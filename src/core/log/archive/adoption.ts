@@ -11,7 +11,7 @@ import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type PartitionId, type Position } from "../../base/ids.ts";
 import type { EntryHead, LogPoint } from "../../entries/entry.ts";
 import type { Sees } from "../context.ts";
-import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
+import { attempt, DiskError, diskFault, type Flow, type FlowOperation } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { archiveFile } from "../format/file-names.ts";
 import type { Maintenance } from "../maintenance/maintenance.ts";
@@ -134,7 +134,7 @@ function* commit(
 function* rename({ store, seal }: Segment, { id }: ArchiveFile): Flow<void> {
   // This makes room in the directory for the new name.
   yield* removeExisting([seal]);
-  const operation: Operation = { kind: "rename", from: store, to: archiveFile(id) };
+  const operation: FlowOperation = { kind: "rename", from: store, to: archiveFile(id) };
   const result = yield* attempt(operation);
   if (result.kind === "failed") throw new DiskError(diskFault(operation, result));
 }
@@ -173,7 +173,7 @@ function* scan(
 
 /** An I/O error says nothing about the content, so it only postpones the adoption. */
 function* readStore({ store }: Segment, position: Position, length: number): Flow<FrozenBytes> {
-  const operation: Operation = { kind: "read-at", file: store, position, length };
+  const operation: FlowOperation = { kind: "read-at", file: store, position, length };
   const result = yield* attempt(operation);
   if (result.kind === "failed" && result.code !== "ENOENT")
     throw new Unreadable(diskFault(operation, result));

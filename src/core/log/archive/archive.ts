@@ -20,7 +20,7 @@ import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { type ArchiveDamage, FileReader, gapOf } from "./file-reader.ts";
 import { FileWriter, removeFiles, type WriterOptions } from "./file-writer.ts";
 import type { ArchiveGap } from "./gaps.ts";
-import { assertChange, type Removal } from "./invariants.ts";
+import { assertChange, type RemovalReason } from "./invariants.ts";
 import {
   type ArchiveFile,
   type ArchiveManifest,
@@ -218,7 +218,7 @@ export class Archive {
    */
   *commit(
     changes: Partial<ArchiveManifest>,
-    removals: readonly Removal[] = [],
+    removals: readonly RemovalReason[] = [],
     switchOver?: () => Flow<void>,
   ): Flow<void> {
     const next = { ...this.#manifest, ...changes };
@@ -254,7 +254,7 @@ export class Archive {
   *drop(
     dead: readonly ArchiveFile[],
     summary: ArchiveSummary,
-    removals: readonly Removal[] = [],
+    removals: readonly RemovalReason[] = [],
   ): Flow<void> {
     yield* ifRoom(this.#parts.space.withReserve(() => this.#tryDrop(dead, summary, removals)));
   }
@@ -262,7 +262,7 @@ export class Archive {
   *#tryDrop(
     dead: readonly ArchiveFile[],
     summary: ArchiveSummary,
-    removals: readonly Removal[],
+    removals: readonly RemovalReason[],
   ): Flow<void> {
     // A pin may come between two attempts.
     if (this.isFrozen) return;
@@ -292,7 +292,7 @@ export class Archive {
   }
 
   /** Commits files with frames from a peer, and raises the generation before readers can see them. */
-  commitRepair(changes: Partial<ArchiveManifest>, removal: Removal): Flow<void> {
+  commitRepair(changes: Partial<ArchiveManifest>, removal: RemovalReason): Flow<void> {
     const archive = this;
     // biome-ignore lint/correctness/useYield: it needs no disk
     return this.commit(changes, [removal], function* () {

@@ -15,13 +15,13 @@ import {
   type PartitionSpan,
   spanOf,
 } from "../../entries/entry.ts";
-import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
+import { attempt, DiskError, diskFault, type Flow, type FlowOperation } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS } from "../format/frame.ts";
 import { type Pace, UNPACED, workOfFrame } from "../pace.ts";
 import { OpenPacks } from "../packs/open-packs.ts";
 import type { Unpacked } from "../packs/pack.ts";
-import { PackedRows, type Stored } from "../packs/packed-rows.ts";
+import { PackedRows, type StoredSlot } from "../packs/packed-rows.ts";
 import type { LogOptions } from "../protocol.ts";
 import { BlockCache, type BlockFile, Cache } from "../reads/caches.ts";
 import {
@@ -29,11 +29,11 @@ import {
   findById,
   itemAt,
   itemsOf,
-  type Part,
+  type PartitionPart,
   type Searched,
   type SlotLayout,
   search,
-  type Table,
+  type TablePages,
 } from "../reads/tables.ts";
 import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
 import type { ArchiveGap, Hole } from "./gaps.ts";
@@ -41,16 +41,16 @@ import { bodyHole, isEntryAt, isWhole, type RunContent, sift } from "./holes.ts"
 import { type ArchiveFile, storedBytesOf } from "./manifest.ts";
 import { areFramesOf, type FoundFrame, framesIn, type PackKey, scanFrames } from "./runs.ts";
 import {
+  type ArchivedExtent,
+  type ArchivedRow,
   BLOCK_SLOTS,
   blockBytesOf,
   CLOCKS,
   EXTENT_SLOTS,
-  type Extent,
   isBlockOf,
   PACKED_EXTENT_SLOTS,
   PACKED_ROW_SLOTS,
   ROW_SLOTS,
-  type Row,
   RUN_SLOTS,
   type Run,
   tableBytesOf,
@@ -64,7 +64,7 @@ const HOLES_MAX = 64;
 export class Unreadable extends DiskError {}
 
 /** The file has left the archive during the read, so nothing is damaged. */
-export class Dropped extends Unreadable {}
+export class FileDropped extends Unreadable {}
 
 /** The result of `flow`; null if it could not read something. */
 export function* ifReadable<Result>(flow: Flow<Result>): Flow<Result | null> {
@@ -83,7 +83,7 @@ export function* readOrNone(
   length: number,
   more?: readonly FileRange[],
 ): Flow<FrozenBytes> {
-  const operation: Operation = {
+  const operation: FlowOperation = {
     kind: "read-at",
     file,
     position: position as Position,
@@ -129,7 +129,7 @@ export interface ExaminedRun extends RunContent {
 }
 
 /** The position of a pack or plain frame, and the index of one of its entries. */
-type Place = Pick<Row, "index" | "position">;
+type Place = Pick<ArchivedRow, "index" | "position">;
 
 /** Selects the entries that `readRun` returns. */
 export interface Wanted {
@@ -156,7 +156,7 @@ export class FileReader {
   readonly #damaged: () => void;
   readonly #blocks: BlockCache;
   /** Each remembers the block of its last search. */
-  readonly #extents: Cache<ArchiveFile, FileTable<Extent>>;
+  readonly #extents: Cache<ArchiveFile, FileTable<ArchivedExtent>>;
   /** Tables that were rebuilt or found no room, by id, until they are written. */
   readonly unsaved = new Map<number, Uint8Array>();
   #damage: readonly ArchiveDamage[] = [];
@@ -260,22 +260,22 @@ export class FileReader {
     const fault: Fault = this.#options.mayRepairOnline?.()
       ? { code: "not-serving", state: "mending" }
       : { code: "damaged", file: archiveFile(file.id), position, what };
-    return this.#isListed(file.id) ? new Unreadable(fault) : new Dropped(fault);
+    return this.#isListed(file.id) ? new Unreadable(fault) : new FileDropped(fault);
   }
 
   // ---- tables ----
 
-  extents(file: ArchiveFile): Flow<readonly Extent[]> {
+  extents(file: ArchiveFile): Flow<readonly ArchivedExtent[]> {
     return itemsOf(this.#extentsOf(file));
   }
 
-  #extentsOf(file: ArchiveFile): FileTable<Extent> {
+  #extentsOf(file: ArchiveFile): FileTable<ArchivedExtent> {
     const layout = file.packedBytes === undefined ? EXTENT_SLOTS : PACKED_EXTENT_SLOTS;
     return this.#table(file, layout, 0, file.extents);
   }
 
   /** Null if the file has nothing of the partition. */
-  *partOf(file: ArchiveFile, id: PartitionId): Flow<Part<Row> | null> {
+  *partOf(file: ArchiveFile, id: PartitionId): Flow<PartitionPart<ArchivedRow> | null> {
     let extents = this.#extents.get(file);
     if (extents === undefined) {
       extents = this.#extentsOf(file);
@@ -286,20 +286,25 @@ export class FileReader {
   }
 
   /** One row for each frame. */
-  rows(file: ArchiveFile, extent: Extent): Table<Row> {
+  rows(file: ArchiveFile, extent: ArchivedExtent): TablePages<ArchivedRow> {
     if (extent.storedBytes === extent.bytes) return this.slots(file, extent);
     const slots = this.#table(file, PACKED_ROW_SLOTS, file.extents + extent.firstRow, extent.slots);
     return new PackedRows(slots, extent.rows, (pack) => this.readPack(file, pack));
   }
 
   /** One row for each pack, and for each frame outside the packs. */
-  slots(file: ArchiveFile, extent: Extent): FileTable<Row> {
-    const layout: SlotLayout<Row> = file.packedBytes === undefined ? ROW_SLOTS : PACKED_ROW_SLOTS;
+  slots(file: ArchiveFile, extent: ArchivedExtent): FileTable<ArchivedRow> {
+    const layout: SlotLayout<ArchivedRow> =
+      file.packedBytes === undefined ? ROW_SLOTS : PACKED_ROW_SLOTS;
     return this.#table(file, layout, file.extents + extent.firstRow, extent.slots);
   }
 
   /** The first row of an extent for which `holds` is true. It must stay true after that. */
-  firstRow(file: ArchiveFile, extent: Extent, holds: (row: Row) => boolean): Flow<Searched<Row>> {
+  firstRow(
+    file: ArchiveFile,
+    extent: ArchivedExtent,
+    holds: (row: ArchivedRow) => boolean,
+  ): Flow<Searched<ArchivedRow>> {
     return search(this.rows(file, extent), holds);
   }
 
@@ -372,7 +377,7 @@ export class FileReader {
     return packedBytes === undefined ? null : { fileId: id, codecs: this.packs.codecs };
   }
 
-  *readPack(file: ArchiveFile, stored: Stored): Flow<Unpacked> {
+  *readPack(file: ArchiveFile, stored: StoredSlot): Flow<Unpacked> {
     const { position, length } = stored.slot;
     let unpacked = this.packs.cached(file, stored);
     for (let looks = 0; unpacked === null; looks++) {
@@ -500,7 +505,7 @@ export class FileReader {
   /** The second read of a frame that was not intact. */
   *readAgain(
     file: ArchiveFile,
-    { index, position, length }: Place & Pick<Row, "length">,
+    { index, position, length }: Place & Pick<ArchivedRow, "length">,
   ): Flow<Entry> {
     const bytes = yield* readOrNone(archiveFile(file.id), position, length);
     const decoded = decodeFrame(bytes, 0, FRAME_LIMITS);

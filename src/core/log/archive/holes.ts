@@ -12,7 +12,14 @@ import { type FileTable, itemAt, scan, search } from "../reads/tables.ts";
 import type { Hole } from "./gaps.ts";
 import { type FoundFrame, framesOfPack, type PackKey, workOfUnpacking } from "./runs.ts";
 import type { StartOf } from "./summary.ts";
-import { CLOCKS, type Extent, listedAs, type Row, type Run, type Slot } from "./table.ts";
+import {
+  type ArchivedExtent,
+  type ArchivedRow,
+  CLOCKS,
+  listedAs,
+  type Run,
+  type Slot,
+} from "./table.ts";
 
 /** The frames of a run in log order, and its holes. */
 export interface RunContent {
@@ -24,9 +31,9 @@ export interface DamagedRun {
   readonly run: Run;
   /** The last entry before the run. */
   readonly after: LogIndex;
-  readonly extents: readonly Extent[];
+  readonly extents: readonly ArchivedExtent[];
   readonly key: PackKey | null;
-  slotsOf(extent: Extent): FileTable<Row>;
+  slotsOf(extent: ArchivedExtent): FileTable<ArchivedRow>;
   /** Returns fewer bytes, or none, if the disk does not have them all. */
   read(position: number, length: number): Flow<FrozenBytes>;
 }
@@ -79,7 +86,7 @@ function workOf(found: FoundFrame[] | Hole): number {
  * Lists the packs and plain frames of one partition in the run. Each has the form of a Hole, in
  * case it is corrupt.
  */
-function* placesIn({ run, after, key, slotsOf }: DamagedRun, extent: Extent): Flow<Hole[]> {
+function* placesIn({ run, after, key, slotsOf }: DamagedRun, extent: ArchivedExtent): Flow<Hole[]> {
   const slots = slotsOf(extent);
   const { nth, found } = yield* search(slots, ({ index }) => index > after);
   if (found === null || found.index > run.lastIndex) return [];

@@ -12,7 +12,7 @@ import type { ArchiveSummary, IndexRange, Starts } from "./summary.ts";
 import { CLOCKS, type TableBuilder } from "./table.ts";
 
 /** Why files may leave the manifest. Files that end before its origin need no other reason. */
-export type Removal =
+export type RemovalReason =
   /** Only `proveDead` and `proveCopied` return this kind. */
   | {
       readonly kind: "counted";
@@ -31,7 +31,11 @@ export type Removal =
 export type FrameCounts = ReadonlyMap<PartitionId, number>;
 
 /** Asserts that the table of a file lists no live record. Throws if it cannot be read. */
-export function* proveDead(reader: FileReader, file: ArchiveFile, starts: Starts): Flow<Removal> {
+export function* proveDead(
+  reader: FileReader,
+  file: ArchiveFile,
+  starts: Starts,
+): Flow<RemovalReason> {
   for (const [id, frames] of yield* liveFramesIn(reader, [file], starts))
     assert(frames === 0, "a file that is dropped has no live record", file.id, id, frames);
   return { kind: "counted", files: [file], copy: [], asOf: starts.at };
@@ -48,7 +52,7 @@ export function* proveCopied(
   { finished: copy, table }: FileWriter,
   starts: Starts,
   removed: FrameCounts,
-): Flow<Removal> {
+): Flow<RemovalReason> {
   assert(copy !== null, "a copy is durable before it replaces a file");
   const copied = table.liveFrames(starts.startOf);
   for (const [id, frames] of yield* liveFramesIn(reader, files, starts)) {
@@ -96,7 +100,7 @@ function assertKnows({ at }: Starts, last: LogIndex): void {
 export function assertChange(
   old: ArchiveManifest,
   next: ArchiveManifest,
-  removals: readonly Removal[],
+  removals: readonly RemovalReason[],
   isFrozen: boolean,
 ): void {
   assertWellFormed(next);

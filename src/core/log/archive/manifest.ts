@@ -16,7 +16,7 @@ import {
   DiskError,
   diskFault,
   type Flow,
-  type Operation,
+  type FlowOperation,
   perform,
   readAt,
   sizesOf,
@@ -116,7 +116,7 @@ export function installedAt(manifest: ArchiveManifest, at: LogPoint): ArchiveMan
   };
 }
 
-export interface Stored extends ArchiveManifest {
+export interface StoredManifest extends ArchiveManifest {
   readonly sequence: number;
   readonly nextId: number;
 }
@@ -168,7 +168,7 @@ export class ManifestCopies {
 
 /** Writes a file from its start, whether it exists or not, and returns when that is durable. */
 export function* overwrite(file: string, parts: readonly Uint8Array[]): Flow<void> {
-  const size: Operation = { kind: "size", file };
+  const size: FlowOperation = { kind: "size", file };
   const found = yield* attempt(size);
   if (found.kind === "failed" && found.code !== "ENOENT")
     throw new DiskError(diskFault(size, found));
@@ -192,7 +192,7 @@ export interface FoundManifest {
 
 /** Reads the newer copy. Throws Refused if there are archive files and no copy is valid. */
 export function* readArchiveManifest(files: FileNames): Flow<FoundManifest> {
-  let newest: { readonly stored: Stored; readonly file: string } | null = null;
+  let newest: { readonly stored: StoredManifest; readonly file: string } | null = null;
   for (const file of ARCHIVE_MANIFESTS.filter((name) => files.has(name))) {
     const [bytes = 0] = yield* sizesOf(file);
     // A disk may return a wrong byte now and then.
@@ -212,7 +212,7 @@ export function* readArchiveManifest(files: FileNames): Flow<FoundManifest> {
   return { manifest, copies: new ManifestCopies(sequence, nextId, order) };
 }
 
-function encode(stored: Stored): Uint8Array {
+function encode(stored: StoredManifest): Uint8Array {
   const json = encodeUtf8(JSON.stringify(stored));
   const end = HEADER_BYTES + json.length;
   const bytes = new Uint8Array(end + 4);
@@ -224,10 +224,10 @@ function encode(stored: Stored): Uint8Array {
   return bytes;
 }
 
-export function decodeCopy(bytes: Uint8Array): Stored | null {
+export function decodeCopy(bytes: Uint8Array): StoredManifest | null {
   if (bytes.length < HEADER_BYTES || decodeUtf8(bytes.subarray(0, 8)) !== MAGIC) return null;
   const end = HEADER_BYTES + readU32(bytes, 12);
   if (end + 4 > bytes.length || readU32(bytes, end) !== crc32c(bytes, 0, 0, end)) return null;
   if (readU32(bytes, 8) > ARCHIVE_VERSION) throw newerFormat(readU32(bytes, 8));
-  return JSON.parse(decodeUtf8(bytes.subarray(HEADER_BYTES, end)) ?? "") as Stored;
+  return JSON.parse(decodeUtf8(bytes.subarray(HEADER_BYTES, end)) ?? "") as StoredManifest;
 }

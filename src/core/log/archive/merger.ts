@@ -23,9 +23,9 @@ import type { Segment } from "../segment.ts";
 import type { MergeView } from "../view.ts";
 import { type AdoptionParts, adoptFirst } from "./adoption.ts";
 import { bytesOf, unpackedBytesOf } from "./archive.ts";
-import { Dropped, Unreadable } from "./file-reader.ts";
+import { FileDropped, Unreadable } from "./file-reader.ts";
 import { type FileWriter, removeFiles } from "./file-writer.ts";
-import { type FrameCounts, proveCopied, proveDead, type Removal } from "./invariants.ts";
+import { type FrameCounts, proveCopied, proveDead, type RemovalReason } from "./invariants.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { planMerges, planUrgentMerges, type Usage, untouched } from "./merge-plan.ts";
 import { readRows } from "./reads.ts";
@@ -38,7 +38,7 @@ import {
   withMarks,
   withRemovals,
 } from "./summary.ts";
-import { CLOCKS, type Extent, PACKED_FILE_BYTES_MAX, tableBytesOf } from "./table.ts";
+import { type ArchivedExtent, CLOCKS, PACKED_FILE_BYTES_MAX, tableBytesOf } from "./table.ts";
 
 interface MergerParts extends AdoptionParts, Sees<"checkpoints"> {
   readonly headroom: Headroom;
@@ -115,7 +115,7 @@ export class Merger implements MergeView {
       return yield* flow;
     } catch (thrown) {
       if (!isFull(thrown) && !(thrown instanceof Unreadable)) throw thrown;
-      const isOvertaken = this.#parts.archive.isFrozen || thrown instanceof Dropped;
+      const isOvertaken = this.#parts.archive.isFrozen || thrown instanceof FileDropped;
       if (!isOvertaken) this.#fault = (thrown as DiskError).fault;
       return false;
     }
@@ -217,7 +217,7 @@ export class Merger implements MergeView {
   *#dropDead(starts: Starts, request?: Request): Flow<ReadonlyMap<number, Measure>> {
     const { archive } = this.#parts;
     const measures = new Map<number, Measure>();
-    const removals = new Map<number, Removal>();
+    const removals = new Map<number, RemovalReason>();
     // A state says nothing about the partitions that were created after it.
     for (const file of archive.files.filter(({ last }) => last.index <= starts.at)) {
       if (archive.isFrozen) break;
@@ -243,7 +243,7 @@ export class Merger implements MergeView {
   *#measure(file: ArchiveFile, startOf: StartOf, request?: Request): Flow<Measure> {
     const { reader } = this.#parts.archive;
     const found = { liveBytes: 0, hasDead: false, isExpiring: true, hasReplaced: false };
-    const controls: Extent[] = [];
+    const controls: ArchivedExtent[] = [];
     for (const extent of yield* reader.extents(file)) {
       const { id, offset, endOffset, bytes } = extent;
       if (id >= CLOCKS) {
@@ -276,7 +276,7 @@ export class Merger implements MergeView {
   /** The table does not say which control entries are still needed, so they are read. */
   *#neededBytes(
     file: ArchiveFile,
-    extent: Extent,
+    extent: ArchivedExtent,
     startOf: StartOf,
     request?: Request,
   ): Flow<number> {

@@ -15,23 +15,23 @@ import { PackedRows } from "../packs/packed-rows.ts";
 import type { ReadFrom } from "../protocol.ts";
 import type { RowBatch } from "../reads/row-batch.ts";
 import { findRow, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
-import { itemsOf, type Part } from "../reads/tables.ts";
+import { itemsOf, type PartitionPart } from "../reads/tables.ts";
 import type { Archive } from "./archive.ts";
 import { type FileReader, type KeptEntries, readOrNone } from "./file-reader.ts";
 import type { Hole } from "./gaps.ts";
 import { isDead } from "./holes.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { entryOf, isLive } from "./runs.ts";
-import { CLOCKS, listedAs, type Row } from "./table.ts";
+import { type ArchivedRow, CLOCKS, listedAs } from "./table.ts";
 
-export class ArchiveRows implements RowSource<ArchiveFile, Row> {
+export class ArchiveRows implements RowSource<ArchiveFile, ArchivedRow> {
   readonly #reader: FileReader;
 
   constructor(reader: FileReader) {
     this.#reader = reader;
   }
 
-  partOf(file: ArchiveFile, id: PartitionId): Flow<Part<Row> | null> {
+  partOf(file: ArchiveFile, id: PartitionId): Flow<PartitionPart<ArchivedRow> | null> {
     return this.#reader.partOf(file, id);
   }
 
@@ -114,7 +114,7 @@ export function* findTime(
   time: WallMs,
 ): Flow<RowPlace<ArchiveFile> | null> {
   const first = yield* timeAscendsFrom(archive, since, time);
-  const holds = (row: Row) => row.index >= first && row.timestamp >= time;
+  const holds = (row: ArchivedRow) => row.index >= first && row.timestamp >= time;
   return yield* findRow(new ArchiveRows(archive.reader), filesFrom(archive, first), id, holds);
 }
 

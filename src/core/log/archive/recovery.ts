@@ -2,7 +2,7 @@
 // does not list. It reads no frame and no table, so a start takes as long with any amount of them.
 
 import type { LogIndex } from "../../base/ids.ts";
-import { type Flow, type Operation, perform } from "../flow.ts";
+import { type Flow, type FlowOperation, perform } from "../flow.ts";
 import { archiveFile, baseOfStore, idOfArchived, storeFile } from "../format/file-names.ts";
 import type { FileNames } from "../recovery/refusal.ts";
 import { type ArchiveFile, type FoundManifest, filesOf } from "./manifest.ts";
@@ -37,6 +37,6 @@ export function* recoverArchive(found: FoundManifest, files: FileNames): Flow<Fo
   const surplus = [...left].filter(
     (file) => !listed.has(idOfArchived(file)) || isAdoptedStore(file, found),
   );
-  yield* perform(...surplus.map((file): Operation => ({ kind: "unlink", file })));
+  yield* perform(...surplus.map((file): FlowOperation => ({ kind: "unlink", file })));
   return { manifest, copies, lost: manifest.files.filter((file) => !isThere(file)) };
 }

@@ -39,11 +39,11 @@ export interface CompactionMark {
 /** A compaction whose keys did not fit into memory. Its next pass begins at `from`. */
 export interface UnfinishedCompaction {
   readonly from: Offset;
-  readonly found: Found;
+  readonly found: PassTotals;
 }
 
 /** The totals of a compaction's passes so far, from the partition's first record on. */
-export interface Found {
+export interface PassTotals {
   readonly keys: number;
   /** The number of tombstones and transaction markers. */
   readonly deletions: number;
@@ -181,7 +181,7 @@ export function decodeSummary(bytes: Uint8Array): ArchiveSummary | null {
   }
 }
 
-function numbersIn({ keys, deletions, deletionsBefore, through, lastRead }: Found): number[] {
+function numbersIn({ keys, deletions, deletionsBefore, through, lastRead }: PassTotals): number[] {
   return [keys, deletions, deletionsBefore, through, lastRead];
 }
 

@@ -53,7 +53,7 @@ export function listedAs(head: EntryHead): PartitionId | null {
   return isEmptied(head) ? null : (storedSpanOf(head)?.id ?? null);
 }
 
-export interface Extent extends PartitionExtent {
+export interface ArchivedExtent extends PartitionExtent {
   readonly id: PartitionId;
   /** Its first slot among those of all extents, and their number. A pack has one for all its frames. */
   readonly firstRow: number;
@@ -64,14 +64,14 @@ export interface Extent extends PartitionExtent {
   readonly storedBytes: number;
 }
 
-export interface Row extends PartitionRow {
+export interface ArchivedRow extends PartitionRow {
   readonly timestamp: WallMs;
   /** Frame bytes of the extent's earlier rows. */
   readonly bytesBefore: number;
 }
 
 /** `bytesBefore + length` is that of the pack's last frame, so a search may test slots like rows. */
-export interface Slot extends Row {
+export interface Slot extends ArchivedRow {
   readonly framesThrough: number;
   readonly bytesThrough: number;
 }
@@ -92,7 +92,7 @@ function layoutOf<Item>(decode: SlotLayout<Item>["decode"]): SlotLayout<Item> {
   return { headerBytes: CRC_BYTES, slotBytes: SLOT_BYTES, blockSlots: BLOCK_SLOTS, decode };
 }
 
-export const EXTENT_SLOTS: SlotLayout<Extent> = layoutOf((view, at) => ({
+export const EXTENT_SLOTS: SlotLayout<ArchivedExtent> = layoutOf((view, at) => ({
   offset: getU64(view, at) as Offset,
   endOffset: getU64(view, at + 8) as Offset,
   bytes: getU64(view, at + 16),
@@ -103,7 +103,7 @@ export const EXTENT_SLOTS: SlotLayout<Extent> = layoutOf((view, at) => ({
   storedBytes: getU64(view, at + 16),
 }));
 
-export const PACKED_EXTENT_SLOTS: SlotLayout<Extent> = layoutOf((view, at) => ({
+export const PACKED_EXTENT_SLOTS: SlotLayout<ArchivedExtent> = layoutOf((view, at) => ({
   offset: getU64(view, at) as Offset,
   endOffset: getU64(view, at + 8) as Offset,
   bytes: view.getUint32(at + 20),
@@ -125,7 +125,7 @@ export const PACKED_ROW_SLOTS: SlotLayout<Slot> = layoutOf((view, at) => ({
   bytesThrough: view.getUint32(at + 28),
 }));
 
-export const ROW_SLOTS: SlotLayout<Row> = layoutOf((view, at) => ({
+export const ROW_SLOTS: SlotLayout<ArchivedRow> = layoutOf((view, at) => ({
   endOffset: getU64(view, at) as Offset,
   index: getU64(view, at + 8) as LogIndex,
   timestamp: getU64(view, at + 16) as WallMs,

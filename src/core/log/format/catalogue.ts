@@ -14,7 +14,15 @@ import { concat, getId, putId } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { isFull } from "../disk-space.ts";
-import { attempt, type Flow, Mutex, type Operation, perform, readAt, sizesOf } from "../flow.ts";
+import {
+  attempt,
+  type Flow,
+  type FlowOperation,
+  Mutex,
+  perform,
+  readAt,
+  sizesOf,
+} from "../flow.ts";
 import type { Identity } from "../protocol.ts";
 import type { FileNames } from "../recovery/refusal.ts";
 import { replaceFile } from "../replace-file.ts";
@@ -113,7 +121,7 @@ function* sealsOf(segments: readonly Segment[], sizes: LogSizes): Flow<Map<LogIn
 }
 
 /** Reads one byte more than the longest seal has, so that a longer file is not taken for a seal. */
-function readingSeal(base: LogIndex): Operation {
+function readingSeal(base: LogIndex): FlowOperation {
   const position = 0 as Position;
   return { kind: "read-at", file: sealFile(base), position, length: SEAL_BYTES_MAX + 1 };
 }

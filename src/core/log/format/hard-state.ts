@@ -33,7 +33,7 @@ import {
 import type { EntryId, HardState } from "../../entries/entry.ts";
 import { type Founding, getFounding, putFounding } from "../../entries/founding.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
-import { type Flow, Mutex, type Operation, perform } from "../flow.ts";
+import { type Flow, type FlowOperation, Mutex, perform } from "../flow.ts";
 import { HARD_STATE_FILE } from "./file-names.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";
 
@@ -265,9 +265,9 @@ export function hardStateUpTo(own: HardState, lastTerm: Term): HardState {
 }
 
 /** Writes `state` into these slots, each durable before the next is written. */
-export function writeSlots(state: HardStateSlot, slots: readonly SlotNumber[]): Operation[] {
+export function writeSlots(state: HardStateSlot, slots: readonly SlotNumber[]): FlowOperation[] {
   const sector = encodeSlot(state);
-  return slots.flatMap((slot): Operation[] => [
+  return slots.flatMap((slot): FlowOperation[] => [
     {
       kind: "write-at",
       file: HARD_STATE_FILE,

@@ -32,10 +32,10 @@ export interface Manifest {
   /** Null while a node uses the directory, and after a crash. */
   readonly cleanStop: CleanStop | null;
   /** Committed entries that differ from the cluster's: they must never be served again. */
-  readonly differs?: Difference;
+  readonly differs?: DifferingRange;
 }
 
-export interface Difference {
+export interface DifferingRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
 }
@@ -86,7 +86,7 @@ export function decodeManifest(bytes: Uint8Array): DecodedManifest {
   return { kind: "manifest", manifest: { identity, cleanStop, differs: { first, last } } };
 }
 
-export function describeDifference({ first, last }: Difference): string {
+export function describeDifference({ first, last }: DifferingRange): string {
   return `entries ${first} to ${last} differ from those that the cluster agreed on`;
 }
 

@@ -28,7 +28,7 @@ import {
   type WallMs,
 } from "../../base/ids.ts";
 import type { LogPoint, TermRun } from "../../entries/entry.ts";
-import type { Operation } from "../flow.ts";
+import type { FlowOperation } from "../flow.ts";
 import { sealFile } from "./file-names.ts";
 
 export const SEAL_VERSION = 1;
@@ -134,7 +134,7 @@ export function isSealable({ runs }: Seal): boolean {
 }
 
 /** Creates the seal's file and syncs it; its name is durable after the caller's sync-dir. */
-export function writeSeal(seal: Seal): Operation[] {
+export function writeSeal(seal: Seal): FlowOperation[] {
   const file = sealFile((seal.before.index + 1) as LogIndex);
   return [
     { kind: "create", file },

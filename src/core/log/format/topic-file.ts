@@ -28,7 +28,7 @@ const PARTITIONS_IN_BLOCK = Math.floor((TOPIC_BLOCK_BYTES - CRC_BYTES) / PARTITI
 const ROWS_IN_BLOCK = Math.floor((TOPIC_BLOCK_BYTES - CRC_BYTES) / ROW_BYTES);
 
 /** The content of the segment to which a file belongs. */
-export interface Described {
+export interface DescribedSegment {
   readonly baseIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly digest: number;
@@ -50,7 +50,7 @@ export interface FiledPartition extends Extent {
 }
 
 /** A checksum of what the segment contains; each block's checksum begins with it. */
-export function saltOf({ baseIndex, lastIndex, digest, end }: Described): number {
+export function saltOf({ baseIndex, lastIndex, digest, end }: DescribedSegment): number {
   const bytes = new Uint8Array(28);
   const view = viewOf(bytes);
   putU64(view, 0, baseIndex);
@@ -64,7 +64,7 @@ function blockCrc(block: Uint8Array, number: number, salt: number): number {
   return crc32c(block, (salt ^ number) >>> 0, CRC_BYTES);
 }
 
-export function encodeTopicFile(table: TopicTable, described: Described): Uint8Array {
+export function encodeTopicFile(table: TopicTable, described: DescribedSegment): Uint8Array {
   const list = table.list();
   const rows = list.reduce((sum, [, { count }]) => sum + count, 0);
   const header: TopicFileHeader = { partitions: list.length, rows };
@@ -103,7 +103,7 @@ export function encodeTopicFile(table: TopicTable, described: Described): Uint8A
   return bytes;
 }
 
-function putRow(view: DataView, at: number, row: TopicRow, { baseIndex }: Described): void {
+function putRow(view: DataView, at: number, row: TopicRow, { baseIndex }: DescribedSegment): void {
   putU64(view, at, row.offset);
   view.setUint32(at + 8, row.endOffset - row.offset);
   view.setUint32(at + 12, row.index - baseIndex);

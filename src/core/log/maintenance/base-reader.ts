@@ -6,7 +6,7 @@ import type { Fault } from "../../base/faults.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { FROM_ZERO } from "../archive/summary.ts";
 import type { Bounds } from "../bounds.ts";
-import { DiskError, type Flow, Gate } from "../flow.ts";
+import { DiskError, type Flow, FlowGate } from "../flow.ts";
 import type { CheckpointHeader } from "../format/checkpoint.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import type { LogEvent, LogOptions } from "../protocol.ts";
@@ -20,7 +20,7 @@ type BasePartRequest = Extract<LogEvent, { kind: "read-base-part" }>;
 
 export class BaseReader {
   /** Opened when an installation is complete. */
-  readonly installed: Gate = new Gate();
+  readonly installed: FlowGate = new FlowGate();
   readonly #parts: MaintenanceParts;
   readonly #bounds: Bounds;
   readonly #trims: Trims;

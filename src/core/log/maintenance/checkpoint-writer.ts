@@ -7,7 +7,7 @@ import type { LogPoint } from "../../entries/entry.ts";
 import { bytesOf } from "../archive/archive.ts";
 import type { Bounds } from "../bounds.ts";
 import { isFull } from "../disk-space.ts";
-import { type Flow, type Operation, perform } from "../flow.ts";
+import { type Flow, type FlowOperation, perform } from "../flow.ts";
 import { type Checkpoint, encodeCheckpoint } from "../format/checkpoint.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import { replaceFile } from "../replace-file.ts";
@@ -190,6 +190,6 @@ export class CheckpointWriter {
   }
 }
 
-export function unlink(file: string): Operation {
+export function unlink(file: string): FlowOperation {
   return { kind: "unlink", file };
 }

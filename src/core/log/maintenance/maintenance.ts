@@ -33,7 +33,7 @@ import type { Segments } from "../segments.ts";
 import { BaseReader } from "./base-reader.ts";
 import { CheckpointWriter, unlink } from "./checkpoint-writer.ts";
 import type { MaintenanceParts } from "./parts.ts";
-import { type Found, later, Trims } from "./trims.ts";
+import { later, type OpenedTrims, Trims } from "./trims.ts";
 
 export class Maintenance {
   readonly bases: BaseReader;
@@ -46,7 +46,7 @@ export class Maintenance {
   #hasWork = false;
   #isReplacing = false;
 
-  constructor(parts: MaintenanceParts, found: Found) {
+  constructor(parts: MaintenanceParts, found: OpenedTrims) {
     this.#parts = parts;
     this.#bounds = parts.bounds;
     this.#trims = new Trims(parts, found);

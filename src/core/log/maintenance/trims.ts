@@ -29,7 +29,7 @@ import { dropFiles } from "../segment-files.ts";
 import type { MaintenanceParts } from "./parts.ts";
 
 /** What the opening has found. */
-export interface Found {
+export interface OpenedTrims {
   /** What is trimmed according to the newest checkpoint and the hard state. */
   readonly trimmed: Trimmed;
   /**
@@ -51,7 +51,7 @@ export class Trims {
   #noted: Trimmed | null = null;
   #oldSegments: LogPoint | null;
 
-  constructor(parts: MaintenanceParts, found: Found) {
+  constructor(parts: MaintenanceParts, found: OpenedTrims) {
     this.#parts = parts;
     this.#bounds = parts.bounds;
     this.known = found.trimmed;

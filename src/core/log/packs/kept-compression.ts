@@ -9,7 +9,7 @@ import type { Slot } from "../archive/table.ts";
 import type { Flow } from "../flow.ts";
 import { scan } from "../reads/tables.ts";
 import { KAFKA_HEADS_BYTES } from "./pack.ts";
-import { isPack, PackedRows, type Stored, storedAt } from "./packed-rows.ts";
+import { isPack, PackedRows, type StoredSlot, storedAt } from "./packed-rows.ts";
 import { SMALL_FRAME_BYTES_MAX } from "./packer.ts";
 
 /** The policy for a copy of `files`. Throws if a table cannot be read. */
@@ -37,7 +37,7 @@ export function* keepingCompressed(
 }
 
 /** What its sizes show of the setting with which a pack was written. */
-function compressionIn(stored: Stored): Compression {
+function compressionIn(stored: StoredSlot): Compression {
   const { slot, frames, frameBytes } = stored;
   if (isPack(stored) && frameBytes > frames * SMALL_FRAME_BYTES_MAX) return "codec";
   return slot.length < frameBytes - frames * KAFKA_HEADS_BYTES ? "producer" : "uncompressed";

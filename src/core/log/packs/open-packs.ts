@@ -17,7 +17,7 @@ import {
   type Unpacked,
   unpack,
 } from "./pack.ts";
-import type { Stored } from "./packed-rows.ts";
+import type { StoredSlot } from "./packed-rows.ts";
 import { partitionOfReady, readyBatchOf } from "./ready-batch.ts";
 
 /** 1 MiB. */
@@ -38,12 +38,12 @@ export class OpenPacks {
     return codecs;
   }
 
-  cached(file: ArchiveFile, stored: Stored): Unpacked | null {
+  cached(file: ArchiveFile, stored: StoredSlot): Unpacked | null {
     return this.#cache.get(keyOf(file, stored)) ?? null;
   }
 
   /** The frames of the pack at `at`; null unless it is intact. */
-  open(file: ArchiveFile, stored: Stored, bytes: Uint8Array, at: number): Unpacked | null {
+  open(file: ArchiveFile, stored: StoredSlot, bytes: Uint8Array, at: number): Unpacked | null {
     const cached = this.cached(file, stored);
     if (cached !== null) return cached;
     const pack = verified(file, stored, bytes, at);
@@ -56,7 +56,7 @@ export class OpenPacks {
   /** The ready batch of the pack at `at`; null unless it has one and is intact. */
   readyBatch(
     file: ArchiveFile,
-    stored: Stored,
+    stored: StoredSlot,
     bytes: Uint8Array,
     at: number,
     format: JoinFormat,
@@ -74,14 +74,14 @@ export class OpenPacks {
   }
 }
 
-function keyOf({ id }: ArchiveFile, { slot }: Stored): string {
+function keyOf({ id }: ArchiveFile, { slot }: StoredSlot): string {
   return `${id} ${slot.position}`;
 }
 
 /** Null unless the bytes at `at` are intact, and are the pack that the table describes. */
 function verified(
   { id }: ArchiveFile,
-  { slot, frames, frameBytes }: Stored,
+  { slot, frames, frameBytes }: StoredSlot,
   bytes: Uint8Array,
   at: number,
 ): IntactPack | null {

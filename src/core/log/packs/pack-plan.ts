@@ -6,7 +6,7 @@ import type { WallMs } from "../../base/ids.ts";
 import { FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { type FileReader, ifReadable, readOrNone } from "../archive/file-reader.ts";
 import { type ArchiveFile, storedBytesOf } from "../archive/manifest.ts";
-import { CLOCKS, type Extent, SLOT_BYTES } from "../archive/table.ts";
+import { type ArchivedExtent, CLOCKS, SLOT_BYTES } from "../archive/table.ts";
 import type { Flow } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { decodeHead, FRAME_LIMITS } from "../format/frame.ts";
@@ -88,7 +88,11 @@ export class PackPlan {
   }
 
   /** Tries slots at equal distances. Each stands for those around it. */
-  *#sampledSaving(file: ArchiveFile, extents: readonly Extent[], packer: Packer): Flow<number> {
+  *#sampledSaving(
+    file: ArchiveFile,
+    extents: readonly ArchivedExtent[],
+    packer: Packer,
+  ): Flow<number> {
     const step = Math.max(1, extents.reduce((sum, { slots }) => sum + slots, 0) / SAMPLES);
     let [saving, next] = [0, step / 2];
     for (const extent of extents) {

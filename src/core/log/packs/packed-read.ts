@@ -15,7 +15,7 @@ import { RowBatch } from "../reads/row-batch.ts";
 import { FRAME_BYTES_MAX, GAP_BYTES, SPAN_BYTES_MAX } from "../reads/rows.ts";
 import { type Row, scan } from "../reads/tables.ts";
 import type { Unpacked } from "./pack.ts";
-import { isPack, type PackedRows, rowIn, type Stored, storedAt } from "./packed-rows.ts";
+import { isPack, type PackedRows, rowIn, type StoredSlot, storedAt } from "./packed-rows.ts";
 
 export interface PackedRequest {
   readonly lastIndex: LogIndex;
@@ -48,15 +48,18 @@ export class PackedRead {
     const [{ position, length }, ...more] = ranges.ranges;
     const bytes = yield* readOrNone(archiveFile(this.#file.id), position, length, more[0] && more);
     for (let next = 0, goesOn = true; goesOn && next < all.length;) {
-      const stored = all[next] as Stored;
+      const stored = all[next] as StoredSlot;
       if (isPack(stored)) {
         goesOn = this.#takePack(stored, bytes, ranges.placeOf(next), next === 0 ? skipped : 0);
         next++;
         continue;
       }
       const plain: Row[] = [];
-      for (; next < all.length && !isPack(all[next] as Stored); next++)
-        plain.push({ ...(all[next] as Stored).slot, position: ranges.placeOf(next) as Position });
+      for (; next < all.length && !isPack(all[next] as StoredSlot); next++)
+        plain.push({
+          ...(all[next] as StoredSlot).slot,
+          position: ranges.placeOf(next) as Position,
+        });
       goesOn = this.#takeFrames(bytes, plain);
     }
     return this.#batches.length > 0 ? this.#batches : yield* this.#readAgain(first, skipped);
@@ -65,10 +68,10 @@ export class PackedRead {
   /** Chooses what the disk must read. Only the first pack may be larger than the answer. */
   *#choose(
     { slots }: PackedRows,
-    first: Stored,
+    first: StoredSlot,
     skipped: number,
     ranges: RowBatch<ArchiveFile>,
-  ): Flow<readonly Stored[]> {
+  ): Flow<readonly StoredSlot[]> {
     const { lastIndex, sizes } = this.#request;
     const all = [first];
     let last = first;
@@ -90,7 +93,7 @@ export class PackedRead {
   }
 
   /** False unless it has taken all frames after the skipped ones. No frame may follow one that is left out. */
-  #takePack(stored: Stored, bytes: FrozenBytes, at: number, skipped: number): boolean {
+  #takePack(stored: StoredSlot, bytes: FrozenBytes, at: number, skipped: number): boolean {
     const { packs } = this.#reader;
     const { joins, lastIndex } = this.#request;
     const isWhole =
@@ -128,7 +131,7 @@ export class PackedRead {
   }
 
   /** Nothing was taken: the first frame is beyond the last index, or its bytes were not intact. */
-  *#readAgain(first: Stored, skipped: number): Flow<readonly FetchedBatch[]> {
+  *#readAgain(first: StoredSlot, skipped: number): Flow<readonly FetchedBatch[]> {
     const { lastIndex } = this.#request;
     const [reader, file, { slot }] = [this.#reader, this.#file, first];
     if (first.frames === 1 && slot.index > lastIndex) return [];

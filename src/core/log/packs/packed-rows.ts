@@ -3,16 +3,16 @@
 
 import { getU64 } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Offset, Position, WallMs } from "../../base/ids.ts";
-import type { Row, Slot } from "../archive/table.ts";
+import type { ArchivedRow, Slot } from "../archive/table.ts";
 import type { Flow } from "../flow.ts";
 import {
   bisect,
   type FileTable,
   itemAt,
-  type Page,
   PagedTable,
   type Searched,
   search,
+  type TablePage,
 } from "../reads/tables.ts";
 import type { Unpacked } from "./pack.ts";
 
@@ -25,7 +25,7 @@ const PARTITION = 76;
 const PARTITION_OFFSET = 88;
 
 /** A pack or a plain frame, as its slot and the one before describe it. */
-export interface Stored {
+export interface StoredSlot {
   readonly slot: Slot;
   /** The number of the slot, and that of its first frame. */
   readonly nth: number;
@@ -34,37 +34,37 @@ export interface Stored {
   readonly frameBytes: number;
 }
 
-export function storedAt(nth: number, slot: Slot, before: Slot | null): Stored {
+export function storedAt(nth: number, slot: Slot, before: Slot | null): StoredSlot {
   const firstFrame = before?.framesThrough ?? 0;
   const frameBytes = slot.bytesThrough - (before?.bytesThrough ?? 0);
   return { slot, nth, firstFrame, frames: slot.framesThrough - firstFrame, frameBytes };
 }
 
 /** A pack is always smaller than its frames. */
-export function isPack({ slot, frameBytes }: Stored): boolean {
+export function isPack({ slot, frameBytes }: StoredSlot): boolean {
   return slot.length < frameBytes;
 }
 
-export class PackedRows extends PagedTable<Row> {
+export class PackedRows extends PagedTable<ArchivedRow> {
   readonly slots: FileTable<Slot>;
-  readonly #open: (pack: Stored) => Flow<Unpacked>;
+  readonly #open: (pack: StoredSlot) => Flow<Unpacked>;
 
   /** `open` throws if the pack is damaged. */
-  constructor(slots: FileTable<Slot>, frames: number, open: (pack: Stored) => Flow<Unpacked>) {
+  constructor(slots: FileTable<Slot>, frames: number, open: (pack: StoredSlot) => Flow<Unpacked>) {
     super(frames);
     this.slots = slots;
     this.#open = open;
   }
 
   /** The rows of the pack with the nth frame. Their position is that of the pack. */
-  *pageOf(nth: number): Flow<Page<Row>> {
+  *pageOf(nth: number): Flow<TablePage<ArchivedRow>> {
     const stored = yield* this.storedWith(nth);
     const { slot, firstFrame: first, frames: count, frameBytes } = stored;
     const bytesBefore = slot.bytesThrough - frameBytes;
     if (count === 1)
       return { first, count, at: () => ({ ...slot, bytesBefore, length: frameBytes }) };
     const unpacked = yield* this.#open(stored);
-    const at = (each: number): Row => {
+    const at = (each: number): ArchivedRow => {
       const row = rowIn(unpacked, each - first);
       return { ...row, position: slot.position, bytesBefore: bytesBefore + row.position };
     };
@@ -72,7 +72,7 @@ export class PackedRows extends PagedTable<Row> {
   }
 
   /** It opens one pack only, so a damaged one does not hinder searches for other records. */
-  override *search(holds: (row: Row) => boolean): Flow<Searched<Row>> {
+  override *search(holds: (row: ArchivedRow) => boolean): Flow<Searched<ArchivedRow>> {
     const { found } = yield* search(this.slots, holds);
     if (found === null) return { nth: this.count, found: null };
     const page = yield* this.pageOf(found.framesThrough - 1);
@@ -81,14 +81,14 @@ export class PackedRows extends PagedTable<Row> {
   }
 
   /** The pack or plain frame with the nth frame. */
-  *storedWith(frame: number): Flow<Stored> {
+  *storedWith(frame: number): Flow<StoredSlot> {
     const { nth, found } = yield* search(this.slots, (slot) => slot.framesThrough > frame);
     return storedAt(nth, found as Slot, nth === 0 ? null : yield* itemAt(this.slots, nth - 1));
   }
 }
 
 /** The row of a pack's nth frame. Its position is that in the unpacked bytes. */
-export function rowIn({ view, places }: Unpacked, nth: number): Omit<Row, "bytesBefore"> {
+export function rowIn({ view, places }: Unpacked, nth: number): Omit<ArchivedRow, "bytesBefore"> {
   const at = places[nth] as number;
   const offsetAt = view.getUint32(at + PARTITION) === 0 ? DEFAULT_OFFSET : PARTITION_OFFSET;
   return {

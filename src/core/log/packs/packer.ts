@@ -19,7 +19,7 @@ import { encodePack, PACK_BYTES_MAX, PACKED_FRAME_BYTES_MAX } from "./pack.ts";
 export const SMALL_FRAME_BYTES_MAX: number = JOINED_FRAME_BYTES_MAX;
 
 /** Neighbours that are stored together: as one pack if it is worth it, and otherwise as they are. */
-export interface Group {
+export interface PackGroup {
   readonly entries: readonly Entry[];
   readonly pack: Uint8Array | null;
 }
@@ -41,7 +41,7 @@ export class Packer {
   }
 
   /** The next group of a run that is sorted by partition. It has at least the entry `first`. */
-  *groupAt(run: readonly Entry[], first: number, salt: number, pace: Pace): Flow<Group> {
+  *groupAt(run: readonly Entry[], first: number, salt: number, pace: Pace): Flow<PackGroup> {
     const id = spanOf(run[first] as Entry)?.id;
     const compression = id === undefined ? "producer" : this.compressionOf(id);
     const count = id === undefined ? 0 : countAt(run, first, id, compression === "codec");

@@ -6,7 +6,7 @@ import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import type { ArchiveFile } from "../archive/manifest.ts";
 import { ArchiveRows, filesFrom, findTime, readRows } from "../archive/reads.ts";
 import type { Flow } from "../flow.ts";
-import { type Answer, MISSING, outOfRange, type Read, type ReadContext } from "./context.ts";
+import { type LogReadAnswer, MISSING, outOfRange, type Read, type ReadContext } from "./context.ts";
 import type { Lookup } from "./lookup.ts";
 import type { LogPartitionReader } from "./partition-reader.ts";
 import { findOffset, type RowPlace } from "./rows.ts";
@@ -25,7 +25,7 @@ export class ArchiveReader {
   }
 
   /** Null if the read begins in the log. */
-  *read({ from, last, bytesMax, joins }: RecordRead): Flow<Answer<FetchedBatch> | null> {
+  *read({ from, last, bytesMax, joins }: RecordRead): Flow<LogReadAnswer<FetchedBatch> | null> {
     const { archive, bounds, options } = this.#log;
     const { start, end } = bounds;
     const { origin } = archive;

@@ -29,11 +29,11 @@ export interface Failed {
   readonly fault: Fault;
 }
 
-export type Answer<Batch = Entry> =
+export type LogReadAnswer<Batch = Entry> =
   | { readonly kind: "entries"; readonly entries: readonly Batch[]; readonly through?: LogIndex }
   | Failed;
 
-export const NOTHING: Answer = { kind: "entries", entries: [] };
+export const NOTHING: LogReadAnswer = { kind: "entries", entries: [] };
 /** The read needs an entry that is corrupt or lost here. Other members have it. */
 export const MISSING: Failed = { kind: "failed", fault: { code: "not-serving", state: "mending" } };
 

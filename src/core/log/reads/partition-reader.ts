@@ -7,7 +7,7 @@ import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import type { Flow } from "../flow.ts";
 import type { Segment } from "../segment.ts";
 import { Cache } from "./caches.ts";
-import { type Answer, MISSING, NOTHING, type Read, type ReadContext } from "./context.ts";
+import { type LogReadAnswer, MISSING, NOTHING, type Read, type ReadContext } from "./context.ts";
 import type { Lookup } from "./lookup.ts";
 import { findOffset, findRow, type RowPlace, RowRead } from "./rows.ts";
 import type { Row } from "./tables.ts";
@@ -68,7 +68,7 @@ export class LogPartitionReader {
   }
 
   /** Null if the read must begin again. */
-  *read(request: PartitionRead): Flow<Answer<FetchedBatch> | null> {
+  *read(request: PartitionRead): Flow<LogReadAnswer<FetchedBatch> | null> {
     const { bounds, options } = this.#log;
     const { from, last, bytesMax, joins } = request;
     const first = yield* this.#firstIndex(request);

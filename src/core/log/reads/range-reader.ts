@@ -9,8 +9,8 @@ import { type Flow, readAt } from "../flow.ts";
 import { decodeFrame, type FrameLimits, paddedLength } from "../format/frame.ts";
 import type { Segment } from "../segment.ts";
 import {
-  type Answer,
   frameLimitsOf,
+  type LogReadAnswer,
   MISSING,
   NOTHING,
   outOfRange,
@@ -50,7 +50,7 @@ export class RangeReader {
     this.#limits = frameLimitsOf(log.options);
   }
 
-  *read({ from, last, bytesMax }: Read<LogPlace["kind"]>): Flow<Answer> {
+  *read({ from, last, bytesMax }: Read<LogPlace["kind"]>): Flow<LogReadAnswer> {
     const { resident, bounds } = this.#log;
     const { start, end, lacksStart } = bounds;
     if (from.kind === "offset" && from.offset < start.endOffset)
@@ -74,7 +74,7 @@ export class RangeReader {
   }
 
   /** Ends before the first entry that is in memory, corrupt or in the next segment. */
-  *#readStored(first: LogIndex, lastWanted: LogIndex, bytesWanted: number): Flow<Answer> {
+  *#readStored(first: LogIndex, lastWanted: LogIndex, bytesWanted: number): Flow<LogReadAnswer> {
     const { segments, resident, corruptEntries, options } = this.#log;
     const firstCorrupt = corruptEntries.firstFrom(first);
     if (firstCorrupt === first) {
@@ -105,7 +105,7 @@ export class RangeReader {
   }
 
   /** Reads `length` bytes, and more if the first entry is longer. */
-  *#readRange(range: Range, length: number): Flow<Answer> {
+  *#readRange(range: Range, length: number): Flow<LogReadAnswer> {
     const { segment, first, position } = range;
     const bytes = yield* readAt(segment.store, position, length);
     const decoded = decodeRange(bytes, range, this.#limits);

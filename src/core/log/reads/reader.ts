@@ -15,13 +15,19 @@ import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batc
 import type { StartOf } from "../../entries/start-of.ts";
 import { isKept, readKept } from "../archive/reads.ts";
 import type { Sees } from "../context.ts";
-import { DiskError, type Flow, Gate, Mutex } from "../flow.ts";
+import { DiskError, type Flow, FlowGate, Mutex } from "../flow.ts";
 import type { LogEvent, ReadFrom } from "../protocol.ts";
 import type { DamageHandler } from "../repair/damage.ts";
 import { findExcess } from "../retention/excess.ts";
 import type { Segment } from "../segment.ts";
 import { ArchiveReader } from "./archive-reader.ts";
-import { type Answer, type Failed, MISSING, type Read, type ReadContext } from "./context.ts";
+import {
+  type Failed,
+  type LogReadAnswer,
+  MISSING,
+  type Read,
+  type ReadContext,
+} from "./context.ts";
 import { Lookup } from "./lookup.ts";
 import { LogPartitionReader } from "./partition-reader.ts";
 import { partitionSizes } from "./partition-sizes.ts";
@@ -154,7 +160,7 @@ export class LogReader {
    * Clients give up on `damaged`, so they do not get it while another voter may have the entry.
    * The node's own reads do, because it logs the cause.
    */
-  #answer({ readId, from }: ReadRequest, answer: Answer<FetchedBatch>): void {
+  #answer({ readId, from }: ReadRequest, answer: LogReadAnswer<FetchedBatch>): void {
     const { options, reports } = this.#parts;
     const isDamaged = answer.kind === "failed" && answer.fault.code === "damaged";
     const isForClient = from.kind !== "index" && from.kind !== "kept";
@@ -185,7 +191,7 @@ export class LogReader {
     lastIndex,
     bytesMax,
     joins,
-  }: ReadRequest): Flow<Answer<FetchedBatch> | null> {
+  }: ReadRequest): Flow<LogReadAnswer<FetchedBatch> | null> {
     const { archive, bounds } = this.#parts;
     const from = byIndexOfDefault(asked);
     const last = Math.min(lastIndex, bounds.end.index) as LogIndex;
@@ -200,7 +206,7 @@ export class LogReader {
   }
 
   /** The next live entries of all partitions, from the archive or the log. */
-  *#readKept({ from, last, bytesMax }: Read<"kept">): Flow<Answer> {
+  *#readKept({ from, last, bytesMax }: Read<"kept">): Flow<LogReadAnswer> {
     const { archive, bounds } = this.#parts;
     const after = Math.max(from.after, archive.origin.index) as LogIndex;
     if (after >= last) return { kind: "entries", entries: [], through: last };
@@ -234,7 +240,7 @@ export class LogReader {
         while (next.done !== true) {
           const isLarge =
             turns !== null &&
-            !(next.value instanceof Gate) &&
+            !(next.value instanceof FlowGate) &&
             next.value.some((each) => each.kind === "read-at" && each.length > LARGE_BYTES);
           if (isLarge) yield* turns.lock();
           const results = isLarge && changes !== this.#changes ? [] : yield next.value;
@@ -315,7 +321,7 @@ export class LogReader {
   }
 }
 
-function hasOnlyEntries(answer: Answer<FetchedBatch>): answer is Answer {
+function hasOnlyEntries(answer: LogReadAnswer<FetchedBatch>): answer is LogReadAnswer {
   return answer.kind === "failed" || answer.entries.every(({ kind }) => kind !== "joined");
 }
 

@@ -9,7 +9,7 @@ import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batc
 import { ifReadable } from "../archive/file-reader.ts";
 import type { Flow } from "../flow.ts";
 import { RowBatch } from "./row-batch.ts";
-import { type Part, type Row, scan, search, type Table } from "./tables.ts";
+import { type PartitionPart, type Row, scan, search, type TablePages } from "./tables.ts";
 
 /** Padding and a marker do not end a range. Longer gaps would stay in memory with the entries. */
 export const GAP_BYTES = 160;
@@ -21,7 +21,7 @@ export const SPAN_BYTES_MAX: number = 8 * 1024 * 1024;
 /** Gives access to one kind of file. */
 export interface RowSource<File, Item extends Row = Row> {
   /** Null if the file has nothing of the partition. */
-  partOf(file: File, id: PartitionId): Flow<Part<Item> | null>;
+  partOf(file: File, id: PartitionId): Flow<PartitionPart<Item> | null>;
   /** Whether `partOf` needs no disk. Absent if it always may. */
   isTableInMemory?(file: File): boolean;
   /** The entry with this index, if it is in memory. */
@@ -33,7 +33,7 @@ export interface RowSource<File, Item extends Row = Row> {
 /** The nth row of a partition in a file. */
 export interface RowPlace<File> {
   readonly file: File;
-  readonly rows: Table<Row>;
+  readonly rows: TablePages<Row>;
   readonly nth: number;
 }
 
@@ -86,7 +86,7 @@ function* filesBefore<File>(
   for (let low = 0, middle = 0; low < high; middle = (low + high) >>> 1) {
     // A file without the partition does not show where to continue, so look at those before it.
     let nth = middle + 1;
-    let part: Part | null = null;
+    let part: PartitionPart | null = null;
     while (part === null && nth > low)
       part = yield* ifReadable(source.partOf(files[--nth] as File, id));
     if (part === null) low = middle + 1;

@@ -26,16 +26,16 @@ export interface Extent {
 }
 
 /** What a file has of one partition: at least one row. */
-export interface Part<Item extends Row = Row> {
+export interface PartitionPart<Item extends Row = Row> {
   readonly extent: Extent;
-  readonly rows: Table<Item>;
+  readonly rows: TablePages<Item>;
 }
 
 /** A table in memory is a single page. */
-export type Table<Item> = PagedTable<Item> | Page<Item>;
+export type TablePages<Item> = PagedTable<Item> | TablePage<Item>;
 
 /** Items of a table that are in memory: `count` of them, from number `first` on. */
-export interface Page<Item> {
+export interface TablePage<Item> {
   readonly first: number;
   readonly count: number;
   /** `nth` counts from the start of the table. */
@@ -66,7 +66,7 @@ export abstract class PagedTable<Item> {
   }
 
   /** The page with the nth item. The next `pagesAhead` pages will be needed soon. */
-  abstract pageOf(nth: number, pagesAhead?: number): Flow<Page<Item>>;
+  abstract pageOf(nth: number, pagesAhead?: number): Flow<TablePage<Item>>;
 
   /** A search that reads fewer pages than a bisection. */
   search?(holds: (item: Item) => boolean): Flow<Searched<Item>>;
@@ -78,7 +78,7 @@ export class FileTable<Item> extends PagedTable<Item> {
   readonly #firstSlot: number;
   readonly #blockOf: BlockSource;
   /** The page that was used last. Most searches and scans go on in it. */
-  lastPage: Page<Item> | null = null;
+  lastPage: TablePage<Item> | null = null;
 
   constructor(layout: SlotLayout<Item>, firstSlot: number, count: number, blockOf: BlockSource) {
     super(count);
@@ -88,7 +88,7 @@ export class FileTable<Item> extends PagedTable<Item> {
   }
 
   /** The items that share a block with the nth. */
-  *pageOf(nth: number, blocksAhead = 0): Flow<Page<Item>> {
+  *pageOf(nth: number, blocksAhead = 0): Flow<TablePage<Item>> {
     const last = this.lastPage;
     if (last !== null && nth >= last.first && nth < last.first + last.count) return last;
     const { headerBytes, slotBytes, blockSlots, decode } = this.#layout;
@@ -105,13 +105,13 @@ export class FileTable<Item> extends PagedTable<Item> {
   }
 }
 
-export function* itemAt<Item>(table: Table<Item>, nth: number): Flow<Item> {
+export function* itemAt<Item>(table: TablePages<Item>, nth: number): Flow<Item> {
   return (table instanceof PagedTable ? yield* table.pageOf(nth) : table).at(nth);
 }
 
 /** Visits the items from the nth on, until `visit` refuses one. Returns that one, or null. */
 export function* scan<Item>(
-  table: Table<Item>,
+  table: TablePages<Item>,
   nth: number,
   visit: (item: Item) => boolean,
 ): Flow<Item | null> {
@@ -126,7 +126,7 @@ export function* scan<Item>(
   return null;
 }
 
-export function* itemsOf<Item>(table: Table<Item>): Flow<Item[]> {
+export function* itemsOf<Item>(table: TablePages<Item>): Flow<Item[]> {
   const items: Item[] = [];
   yield* scan(table, 0, (item) => items.push(item) > 0);
   return items;
@@ -143,7 +143,7 @@ export interface Searched<Item> {
  * begins in the block of item `guess`, and then halves the range with each block that it reads.
  */
 export function* search<Item>(
-  table: Table<Item>,
+  table: TablePages<Item>,
   holds: (item: Item) => boolean,
   guess = table.count >>> 1,
 ): Flow<Searched<Item>> {

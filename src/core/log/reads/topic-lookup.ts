@@ -12,7 +12,7 @@ import {
 } from "../../base/ids.ts";
 import type { Entry } from "../../entries/entry.ts";
 import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
-import { attempt, type Flow, type Operation, perform } from "../flow.ts";
+import { attempt, type Flow, type FlowOperation, perform } from "../flow.ts";
 import { decodeFrame, type FrameLimits } from "../format/frame.ts";
 import {
   decodeTopicHeader,
@@ -38,7 +38,7 @@ import {
   FileTable,
   findById,
   itemsOf,
-  type Part,
+  type PartitionPart,
 } from "./tables.ts";
 
 interface TopicFile {
@@ -75,7 +75,7 @@ export class TopicLookup implements RowSource<Segment> {
     return index >= this.#resident.firstIndex ? this.#resident.at(index) : null;
   }
 
-  *partOf(segment: Segment, id: PartitionId): Flow<Part | null> {
+  *partOf(segment: Segment, id: PartitionId): Flow<PartitionPart | null> {
     // The records of `default` are in the segment's index, not in its topic table.
     if (!segment.hasTopics || id === DEFAULT_PARTITION) return null;
     if (segment.topics !== null) {
@@ -102,7 +102,7 @@ export class TopicLookup implements RowSource<Segment> {
   *read(batches: readonly RowBatch<Segment>[]): Flow<FetchedBatch[]> {
     for (const { file } of batches) yield* this.#indexes.checkStore(file);
     const results = yield* perform(
-      ...batches.map(({ file, ranges: [first, ...more] }): Operation => {
+      ...batches.map(({ file, ranges: [first, ...more] }): FlowOperation => {
         return { kind: "read-at", file: file.store, ...first, ...(more.length > 0 && { more }) };
       }),
     );

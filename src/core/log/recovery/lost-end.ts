@@ -9,7 +9,7 @@
 
 import type { LogIndex } from "../../base/ids.ts";
 import { isFull } from "../disk-space.ts";
-import { type Flow, type Operation, perform } from "../flow.ts";
+import { type Flow, type FlowOperation, perform } from "../flow.ts";
 import { indexOfCheckpoint, isLeftover, MANIFEST_FILE } from "../format/file-names.ts";
 import { type HardStateSlot, type SlotNumber, withLoss, writeSlots } from "../format/hard-state.ts";
 import { encodeManifest, type Manifest } from "../format/manifest.ts";
@@ -98,7 +98,7 @@ export function* completeCut(
   if (truncateFrom === null || hardState.loss === undefined) return manifest;
   const voided = [...files].filter((file) => isCut(file, truncateFrom) || isLeftover(file));
   if (voided.length > 0) {
-    yield* perform(...voided.map((file): Operation => ({ kind: "unlink", file })));
+    yield* perform(...voided.map((file): FlowOperation => ({ kind: "unlink", file })));
     yield* perform({ kind: "sync-dir" });
   }
   for (const file of voided) files.delete(file);

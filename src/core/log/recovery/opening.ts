@@ -13,7 +13,7 @@ import {
 } from "../archive/manifest.ts";
 import { type FoundArchive, isAdoptedStore, recoverArchive } from "../archive/recovery.ts";
 import { isFull } from "../disk-space.ts";
-import { type Flow, listFiles, type Operation, perform, readAt, sizesOf } from "../flow.ts";
+import { type Flow, type FlowOperation, listFiles, perform, readAt, sizesOf } from "../flow.ts";
 import { type FoundCatalogue, NO_CATALOGUE, readCatalogue } from "../format/catalogue.ts";
 import {
   baseOfIndex,
@@ -321,7 +321,7 @@ function* completeInstall({
   const voided = [...(yield* listFiles())].filter(
     (name) => isOfSegment(name) || indexOfCheckpoint(name) !== null,
   );
-  yield* perform(...voided.map((name): Operation => ({ kind: "unlink", file: name })));
+  yield* perform(...voided.map((name): FlowOperation => ({ kind: "unlink", file: name })));
   const segment = new Segment(at);
   const { identity } = manifest;
   const own = { ...options, identity };
@@ -403,7 +403,7 @@ function* settle(
   manifest: Manifest,
   recovered: RecoveredSegments,
 ): Flow<HardStateFile> {
-  const removals = leftovers.map((file): Operation => ({ kind: "unlink", file }));
+  const removals = leftovers.map((file): FlowOperation => ({ kind: "unlink", file }));
   // The slot may be readable and yet not durable, if an earlier sync failed. So the other slot gets
   // a copy.
   const other = slot === 0 ? 1 : 0;
@@ -472,7 +472,7 @@ function* clearUnfinished(files: FileNames): Flow<void> {
     if (isOfSegment(file) || isFixed || isLeftover(file)) ours.push(file);
   }
   if (ours.length === 0) return;
-  yield* perform(...ours.map((file): Operation => ({ kind: "unlink", file })));
+  yield* perform(...ours.map((file): FlowOperation => ({ kind: "unlink", file })));
   yield* perform({ kind: "sync-dir" });
 }
 

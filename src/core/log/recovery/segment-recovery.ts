@@ -19,7 +19,7 @@ import {
   type TermRun,
 } from "../../entries/entry.ts";
 import { isFull } from "../disk-space.ts";
-import { attempt, type Flow, type Operation, perform, readAt, sizesOf } from "../flow.ts";
+import { attempt, type Flow, type FlowOperation, perform, readAt, sizesOf } from "../flow.ts";
 import { type FoundCatalogue, NO_CATALOGUE, readSeals, type Seals } from "../format/catalogue.ts";
 import {
   baseOfStore,
@@ -552,7 +552,7 @@ function* removeStores(facts: RecoveryFacts, bases: readonly LogIndex[]): Flow<v
   for (const base of bases.toReversed()) {
     const all = [sealFile(base), topicFile(base), indexFile(base), storeFile(base)];
     const files = all.filter((file) => facts.files.has(file));
-    yield* perform(...files.map((file): Operation => ({ kind: "unlink", file })));
+    yield* perform(...files.map((file): FlowOperation => ({ kind: "unlink", file })));
     yield* perform({ kind: "sync-dir" });
   }
 }

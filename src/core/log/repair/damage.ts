@@ -8,7 +8,7 @@ import type { Sees } from "../context.ts";
 import type { Flow } from "../flow.ts";
 import type { Catalogue } from "../format/catalogue.ts";
 import { MANIFEST_FILE } from "../format/file-names.ts";
-import { type Difference, describeDifference, encodeManifest } from "../format/manifest.ts";
+import { type DifferingRange, describeDifference, encodeManifest } from "../format/manifest.ts";
 import type { LogEvent, OpenRefusal } from "../protocol.ts";
 import { replaceFile } from "../replace-file.ts";
 import type { Segment } from "../segment.ts";
@@ -62,7 +62,7 @@ export class DamageHandler {
   }
 
   /** These entries are readable but wrong. The manifest is marked, so no opening accepts it again. */
-  differs(differs: Difference): void {
+  differs(differs: DifferingRange): void {
     const { lifecycle, options, segments, space } = this.#parts;
     // Two marks would share one temporary file.
     if (!lifecycle.isOpen || this.#hasDifference) return;

@@ -22,7 +22,7 @@ import {
 } from "../../entries/entry.ts";
 import type { Bounds } from "../bounds.ts";
 import type { Sees } from "../context.ts";
-import { type Flow, Gate, type Operation, perform, readAt } from "../flow.ts";
+import { type Flow, FlowGate, type FlowOperation, perform, readAt } from "../flow.ts";
 import {
   baseOfIndex,
   baseOfSeal,
@@ -61,7 +61,7 @@ export class Refill {
   #trimmed: Trimmed;
   #wanted: WantedEntries | null = null;
   #supply: Supply | null = null;
-  readonly #gate = new Gate();
+  readonly #gate = new FlowGate();
 
   constructor(parts: RefillParts, found: { archiveEnd: LogPoint; trimmed: Trimmed }) {
     this.#parts = parts;
@@ -246,7 +246,7 @@ export class Refill {
   }
 
   /** Creates index and seal again: existing caches may describe other bytes. */
-  *#index(segment: Segment, sealing: readonly Operation[]): Flow<void> {
+  *#index(segment: Segment, sealing: readonly FlowOperation[]): Flow<void> {
     // The segment does not know of an old topic file, so a trim would not remove it.
     yield* remove((file) => file === segment.topicName);
     yield* remove((file) => file === segment.indexName || file === segment.seal);
@@ -282,7 +282,7 @@ export class Refill {
       // another peer.
       if (bytes === 0) return null;
       const position = end as Position;
-      const write: Operation = { kind: "write-at", file, position, parts };
+      const write: FlowOperation = { kind: "write-at", file, position, parts };
       yield* space.retryUntilRoom(() => this.#exclusively(() => perform(write)));
       end += bytes;
       point = next;
@@ -384,6 +384,6 @@ const baseOfAny = (file: string) =>
 function* remove(isGone: (file: string) => boolean): Flow<void> {
   const gone = (yield* listFiles()).filter(isGone);
   if (gone.length === 0) return;
-  yield* perform(...gone.map((file): Operation => ({ kind: "unlink", file })));
+  yield* perform(...gone.map((file): FlowOperation => ({ kind: "unlink", file })));
   yield* perform({ kind: "sync-dir" });
 }

@@ -12,14 +12,14 @@ import type { Lookup } from "../reads/lookup.ts";
 import { newestOf, type SegmentExtent } from "./retention.ts";
 
 /** An entry is too old if it is before `index`, or if it is archived and older than `time`. */
-export interface Expiry {
+export interface AgeLimit {
   readonly index: number;
   readonly time: number;
   /** No entry after this index is too old. */
   readonly youngAfter: number;
 }
 
-export const NO_EXPIRY: Expiry = { index: 0, time: 0, youngAfter: 0 };
+export const NO_EXPIRY: AgeLimit = { index: 0, time: 0, youngAfter: 0 };
 
 /** For the entries of the segments. */
 export function* logExpiry(
@@ -27,7 +27,7 @@ export function* logExpiry(
   lookup: Lookup,
   now: WallMs,
   ageMsMax: number,
-): Flow<Expiry> {
+): Flow<AgeLimit> {
   const upTo = (last: number) => ({ index: last + 1, time: 0, youngAfter: last });
   const isYoung = (time: number) => now - time <= ageMsMax;
   const { start, end } = bounds;
@@ -55,7 +55,7 @@ export function* archiveExpiry(
   { archive }: ReadContext,
   now: WallMs,
   ageMsMax: number,
-): Flow<Expiry> {
+): Flow<AgeLimit> {
   if (archive.files.length === 0 || archive.isInstalling) return NO_EXPIRY;
   const time = (now - ageMsMax) as WallMs;
   const index = yield* ifReadable(timeAscendsFrom(archive, NO_INDEX, time));

@@ -4,13 +4,13 @@
 
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";
 import { ifReadable } from "../archive/file-reader.ts";
-import type { Row as ArchivedRow } from "../archive/table.ts";
+import type { ArchivedRow } from "../archive/table.ts";
 import type { Flow } from "../flow.ts";
 import type { ReadContext } from "../reads/context.ts";
 import type { Lookup } from "../reads/lookup.ts";
-import { bytesBetween, itemAt, type Part, type Row, search } from "../reads/tables.ts";
+import { bytesBetween, itemAt, type PartitionPart, type Row, search } from "../reads/tables.ts";
 import type { TopicLookup } from "../reads/topic-lookup.ts";
-import { archiveExpiry, type Expiry, logExpiry, NO_EXPIRY } from "./ages.ts";
+import { type AgeLimit, archiveExpiry, logExpiry, NO_EXPIRY } from "./ages.ts";
 import type { PartitionExcess, PartitionLimits } from "./retention.ts";
 
 /** Only the tables of archive files have the times and sizes that a search can use. */
@@ -21,13 +21,13 @@ interface SearchedFile {
   readonly isArchived: boolean;
   readonly after: LogIndex;
   readonly last: LogIndex;
-  partOf(id: PartitionId): Flow<Part<SearchedRow> | null>;
+  partOf(id: PartitionId): Flow<PartitionPart<SearchedRow> | null>;
 }
 
 /** The search for one partition. */
 interface Search {
   readonly limits: PartitionLimits;
-  readonly expiry: { readonly log: Expiry; readonly archive: Expiry };
+  readonly expiry: { readonly log: AgeLimit; readonly archive: AgeLimit };
   /** Frame bytes of the partition in the files that were searched. */
   newerBytes: number;
   /** Where the oldest of those files with records of the partition begins. */

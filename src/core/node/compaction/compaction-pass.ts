@@ -9,7 +9,7 @@ import type { StepReads } from "../../entries/step-reads.ts";
 import { workOfRecords } from "../../log/pace.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { State } from "../../state/state.ts";
-import type { Topic } from "../../state/topic.ts";
+import type { TopicEntry } from "../../state/topic.ts";
 import type { Outcomes } from "../replica/outcomes.ts";
 import type { Begin } from "../task.ts";
 import { LatestRecords } from "./latest-records.ts";
@@ -21,7 +21,7 @@ export type Moment = Pick<EntryHead, "index" | "timestamp">;
 
 export interface ChosenPartition {
   readonly id: PartitionId;
-  readonly topic: Topic;
+  readonly topic: TopicEntry;
   readonly from: Offset;
   /** Tombstones in entries before this one may be removed. */
   readonly deletionsBefore: LogIndex;

@@ -18,7 +18,7 @@ import {
 import { keepMembers } from "../../entries/cluster-members.ts";
 import type { CompactionMark, TombstoneWait } from "../../log/archive/summary.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { Topic } from "../../state/topic.ts";
+import type { TopicEntry } from "../../state/topic.ts";
 import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 import type { CompactionMessage } from "../wire/compaction-wire.ts";
@@ -87,7 +87,7 @@ export class TombstoneWaits {
   }
 
   /** Tombstones may be removed if their entries are before the result. `own` is this node's progress. */
-  advance(now: Instant, { settings }: Topic, id: PartitionId, own: LogIndex): LogIndex {
+  advance(now: Instant, { settings }: TopicEntry, id: PartitionId, own: LogIndex): LogIndex {
     const through = this.#agreed(id, Math.max(own, this.#cleanTo.get(id) ?? 0));
     const saved = this.#saved.get(id);
     if (saved !== undefined && through > NO_INDEX) {

@@ -5,7 +5,7 @@ import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.
 import { clockDraft, type EntryHead, type EntryKind } from "../../entries/entry.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
-import type { Gate } from "../gate.ts";
+import type { ProposalGate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 
 const INTERVAL: Micros = millis(60_000);
@@ -14,7 +14,7 @@ const VITAL: readonly EntryKind[] = ["topic", "access", "settings", "membership"
 
 export class SoleVoterCheckpoints implements Duty {
   readonly #replica: Replica;
-  readonly #gate: Gate;
+  readonly #gate: ProposalGate;
   readonly #interval: Micros;
   /** The last vital entry. */
   #vitalIndex = 0;

@@ -5,7 +5,7 @@
 import { parseRetryTopic } from "../../base/dead-letters.ts";
 import { type Steps, withoutPauses } from "../../base/steps.ts";
 import { DEFAULT_TOPIC, isUnfinished, messageLimitOf, RESTORE_MARK } from "../../entries/topics.ts";
-import type { Topic } from "../../state/topic.ts";
+import type { TopicEntry } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
 
 interface SurveyedTopics {
@@ -49,7 +49,7 @@ function* surveyTopics(
   isDefaultUsed: boolean,
 ): Steps<SurveyedTopics> {
   const { topics } = replica.state;
-  const isLimited = (topic: Topic | null): boolean => {
+  const isLimited = (topic: TopicEntry | null): boolean => {
     if (topic === null) return false;
     const { retentionMs, retentionBytes, cleanup } = topics.settingsOf(topic);
     const isDeleted = (retentionMs ?? retentionBytes) !== null;

@@ -7,7 +7,7 @@ import { assertAtMost } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 
 /** One process of a member. */
-export interface Run {
+export interface ProcessRun {
   /** A random number that the process chose when it started; 0 if its hello has none. */
   readonly start: number;
   /** The remote address of its last link; empty when it is not known. */
@@ -16,14 +16,14 @@ export interface Run {
 
 /** Two processes that say hello as one member: the first one, and the one that is refused. */
 export interface Double {
-  readonly first: Run;
-  readonly copy: Run;
+  readonly first: ProcessRun;
+  readonly copy: ProcessRun;
 }
 
 interface Seen {
-  current: Run;
+  current: ProcessRun;
   /** The process before it. */
-  former: Run | null;
+  former: ProcessRun | null;
   /** The earlier of these two. */
   first: number;
   /** How often a replaced process came back. */
@@ -39,7 +39,7 @@ export class DuplicateProcesses {
   readonly #members = new Map<MemberId, Seen>();
 
   /** Null if the hello is accepted. `isUp` says whether a process has a link. */
-  judge(member: MemberId, run: Run, isUp: (start: number) => boolean): Double | null {
+  judge(member: MemberId, run: ProcessRun, isUp: (start: number) => boolean): Double | null {
     if (run.start === 0) return null;
     const seen = this.#members.get(member);
     if (seen === undefined) {
@@ -69,7 +69,7 @@ export class DuplicateProcesses {
     return double;
   }
 
-  #remember(member: MemberId, run: Run): void {
+  #remember(member: MemberId, run: ProcessRun): void {
     const [oldest] = this.#members.keys();
     if (oldest !== undefined && this.#members.size >= MEMBERS_MAX) this.#members.delete(oldest);
     const fresh = { former: null, first: run.start, returns: 0, copy: null };

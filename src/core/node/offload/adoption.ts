@@ -7,21 +7,21 @@ import { LATEST } from "../../state/history.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import type { Task } from "../task.ts";
 import type { Problem } from "./problem.ts";
-import { attempt, type Steps } from "./steps.ts";
+import { attempt, type OffloadSteps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
 
-export function isAdopting({ context }: Steps): boolean {
+export function isAdopting({ context }: OffloadSteps): boolean {
   const { founding, state } = context.replica;
   return founding !== null && state.topics.offload.use.adoption?.founding === founding.id;
 }
 
 export class ObjectAdoption {
-  readonly #steps: Steps;
+  readonly #steps: OffloadSteps;
   readonly #storeCheck: StoreCheck;
   /** The objects that could not be copied in this pass. They do not hold up the others. */
   readonly #failed = new Map<string, Problem>();
 
-  constructor(steps: Steps, check: StoreCheck) {
+  constructor(steps: OffloadSteps, check: StoreCheck) {
     this.#steps = steps;
     this.#storeCheck = check;
   }

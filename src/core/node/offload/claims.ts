@@ -5,7 +5,7 @@
 
 import type { ListedObject } from "../../ports/object-store.ts";
 import type { Task } from "../task.ts";
-import type { Steps } from "./steps.ts";
+import type { OffloadSteps } from "./steps.ts";
 
 /** OLD DATA 0.2: its claims name no grace, so they count for its default. */
 const OLD_GRACE_MS = 7 * 86_400_000;
@@ -30,7 +30,7 @@ export function graceOf(nonce: string): number {
   return namesGrace(nonce) ? Number(nonce.split(".")[1]) : OLD_GRACE_MS;
 }
 
-export function* listClaims(steps: Steps, writer: string): Task<ListedClaim[]> {
+export function* listClaims(steps: OffloadSteps, writer: string): Task<ListedClaim[]> {
   const prefix = claimsFolderOf(writer);
   const claims: ListedClaim[] = [];
   for (let token: string | null = null; ;) {

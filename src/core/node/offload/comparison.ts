@@ -14,8 +14,8 @@ import type { Links } from "../links/links.ts";
 import type { Live } from "../live.ts";
 import { pause, resultWithin, type Task, TaskRunner } from "../task.ts";
 import { type CompareMessage, encodeCompare } from "../wire/compare-wire.ts";
-import { BadObject, Problem } from "./problem.ts";
-import { attempt, type Steps } from "./steps.ts";
+import { BadObjectProblem, Problem } from "./problem.ts";
+import { attempt, type OffloadSteps } from "./steps.ts";
 import { NEEDS_KEY, type StoreCheck } from "./store-check.ts";
 
 type Request = Extract<CompareMessage, { kind: "request" }>;
@@ -55,7 +55,7 @@ interface Asked {
 }
 
 export class ObjectComparison {
-  readonly #steps: Steps;
+  readonly #steps: OffloadSteps;
   readonly #check: StoreCheck;
   readonly #links: Pick<Links, "routeTo" | "send" | "isUp">;
   /** Runs the comparison that another member has asked for. */
@@ -72,7 +72,11 @@ export class ObjectComparison {
   /** The voters whose last comparison has failed. */
   readonly #failing = new Set<MemberId>();
 
-  constructor(steps: Steps, check: StoreCheck, links: Pick<Links, "routeTo" | "send" | "isUp">) {
+  constructor(
+    steps: OffloadSteps,
+    check: StoreCheck,
+    links: Pick<Links, "routeTo" | "send" | "isUp">,
+  ) {
     this.#steps = steps;
     this.#check = check;
     this.#links = links;
@@ -163,7 +167,7 @@ export class ObjectComparison {
     this.#check.notePlaintextRefused(hasNoKey);
     if (hasNoKey) this.#refusePlaintext.add(voter);
     const why = hasNoKey ? NEEDS_KEY : "its offload-key-file lacks the line `none`";
-    throw new BadObject(`${nameOf(voter)} refuses objects without a key: ${why}`);
+    throw new BadObjectProblem(`${nameOf(voter)} refuses objects without a key: ${why}`);
   }
 
   received(now: Instant, from: MemberId, message: CompareMessage): void {
@@ -218,7 +222,7 @@ export class ObjectComparison {
       keyIds.length > 0 &&
       !keyIds.includes("") &&
       !steps.context.replica.state.topics.offload.listsAny(new Set([object.name]));
-    if (isNewPlaintext) throw new BadObject(REFUSES_PLAINTEXT);
+    if (isNewPlaintext) throw new BadObjectProblem(REFUSES_PLAINTEXT);
     if (object.bytes === 0) return;
     yield* this.#check.prove();
     const { directory } = yield* steps.readDirectory(object);
@@ -226,7 +230,9 @@ export class ObjectComparison {
     yield* steps.readBlocks(object, directory, function* (block, stored) {
       const { partition: id, firstOffset, endOffset } = block;
       const differs = (offset: number) =>
-        new BadObject(`${object.name} differs from the log at offset ${offset} of partition ${id}`);
+        new BadObjectProblem(
+          `${object.name} differs from the log at offset ${offset} of partition ${id}`,
+        );
       const localStart = () => steps.context.replica.state.topics.committedRecords(id).startOffset;
       const before = ends.get(id) ?? directory.partitions.get(id)?.before.endOffset ?? 0;
       const gapFrom = Math.max(before, localStart()) as Offset;

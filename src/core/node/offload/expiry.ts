@@ -7,13 +7,13 @@ import { LOG_START } from "../../entries/entry.ts";
 import type { PartitionStart } from "../../entries/offload.ts";
 import { newestOf } from "../../log/retention/retention.ts";
 import type { ObjectRow, OffloadedTopic } from "../../state/offload-checkpoint.ts";
-import type { Topic } from "../../state/topic.ts";
+import type { TopicEntry } from "../../state/topic.ts";
 import type { TopicState } from "../../state/topic-state.ts";
 import type { Retention } from "../retention/retention.ts";
 import { nextCheck } from "../retention/topic-retention.ts";
 import type { Task } from "../task.ts";
 import { Problem } from "./problem.ts";
-import { attempt, type Steps } from "./steps.ts";
+import { attempt, type OffloadSteps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
 
 /** How often ages are checked within the shortest retention. */
@@ -21,7 +21,7 @@ const CHECKS_IN_AGE = 8;
 const FAILURES_MAX = 6;
 
 export class ObjectExpiry {
-  readonly #steps: Steps;
+  readonly #steps: OffloadSteps;
   readonly #check: StoreCheck;
   readonly #retention: Pick<Retention, "ageLimitOf" | "findWaitingTopics">;
   /** For the oldest object of a topic: it had untrimmed records when the starts had this sum. */
@@ -30,7 +30,7 @@ export class ObjectExpiry {
   readonly #failures = new WeakMap<ObjectRow, number>();
 
   constructor(
-    steps: Steps,
+    steps: OffloadSteps,
     check: StoreCheck,
     retention: Pick<Retention, "ageLimitOf" | "findWaitingTopics">,
   ) {
@@ -114,7 +114,7 @@ export class ObjectExpiry {
     return all.map(({ id, endOffset }) => ({ id, startOffset: endOffset }));
   }
 
-  *#dropTrimmed({ createdIndex: topicId, partitions }: Topic): Task<void> {
+  *#dropTrimmed({ createdIndex: topicId, partitions }: TopicEntry): Task<void> {
     const { offload } = this.#topics;
     const sum = partitions.reduce((all, id) => all + offload.startOf(id), 0);
     const listed = offload.topic(topicId);

@@ -15,7 +15,7 @@ const WARN_AGAIN = millis(60_000);
 /** Returns when the next round is due, unless something changes before. */
 export type Round = () => Task<Instant>;
 
-export class Job {
+export class OffloadJob {
   readonly #context: NodeContext;
   readonly #name: string;
   readonly #round: Round;

@@ -4,6 +4,6 @@
 export class Problem extends Error {}
 
 /** One object is missing, corrupt or wrong. Waiting for the store does not help. */
-export class BadObject extends Problem {
+export class BadObjectProblem extends Problem {
   override readonly name = "BadObject";
 }

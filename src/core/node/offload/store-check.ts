@@ -11,7 +11,7 @@ import type { Task } from "../task.ts";
 import { listClaims, namesGrace } from "./claims.ts";
 import { Problem } from "./problem.ts";
 import type { ObjectTotals, StoreFault } from "./status.ts";
-import { attempt, type Steps } from "./steps.ts";
+import { attempt, type OffloadSteps } from "./steps.ts";
 
 interface Finding {
   readonly fault: StoreFault;
@@ -27,7 +27,7 @@ const RECHECK_TIMEOUTS = 16;
 export const NEEDS_KEY = "the cluster encrypts its objects, but this node has no offload-key-file";
 
 export class StoreCheck {
-  readonly #steps: Steps;
+  readonly #steps: OffloadSteps;
   readonly #totals: ObjectTotals;
   readonly #findings: Record<"store" | "keys" | "voters", Finding | null> = {
     store: null,
@@ -38,7 +38,7 @@ export class StoreCheck {
   /** What the last search for a live object gave. */
   #found: boolean | Problem = false;
 
-  constructor(steps: Steps, totals: ObjectTotals) {
+  constructor(steps: OffloadSteps, totals: ObjectTotals) {
     this.#steps = steps;
     this.#totals = totals;
   }

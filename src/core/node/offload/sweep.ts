@@ -13,7 +13,7 @@ import { isMarkedAsCopy } from "../settings/copy-mark.ts";
 import type { Task } from "../task.ts";
 import { claimsFolderOf, graceOf, type ListedClaim, listClaims, nonceOf } from "./claims.ts";
 import { Problem } from "./problem.ts";
-import { attempt, type Steps } from "./steps.ts";
+import { attempt, type OffloadSteps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
 
 const ROUNDS_IN_GRACE = 8;
@@ -33,7 +33,7 @@ interface Claim {
 }
 
 export class ObjectSweep {
-  readonly #steps: Steps;
+  readonly #steps: OffloadSteps;
   readonly #check: StoreCheck;
   readonly #retention: Pick<Retention, "ageLimitOf">;
   /** A round that failed keeps its claim, so that an outage does not push known claims out. */
@@ -50,7 +50,7 @@ export class ObjectSweep {
   /** The first object that was left when the last pass ended. */
   #wasStuckAt: string | null = null;
 
-  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "ageLimitOf">) {
+  constructor(steps: OffloadSteps, check: StoreCheck, retention: Pick<Retention, "ageLimitOf">) {
     this.#steps = steps;
     this.#check = check;
     this.#retention = retention;

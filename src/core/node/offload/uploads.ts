@@ -18,7 +18,7 @@ import { LATEST } from "../../state/history.ts";
 import { OBJECTS_MAX } from "../../state/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import { ROW_BYTES } from "../../state/row-bytes.ts";
-import type { Topic } from "../../state/topic.ts";
+import type { TopicEntry } from "../../state/topic.ts";
 import type { TopicState } from "../../state/topic-state.ts";
 import type { Pressure } from "../duty.ts";
 import { nextCheck } from "../retention/topic-retention.ts";
@@ -26,8 +26,8 @@ import type { TableMemory } from "../tables/table-memory.ts";
 import { resultOf, type Task } from "../task.ts";
 import { type Backlog, type DueTopic, emptyBacklog, measureBacklog } from "./backlog.ts";
 import type { ObjectComparison } from "./comparison.ts";
-import { BadObject, Problem } from "./problem.ts";
-import { attempt, READ_BYTES, type Steps } from "./steps.ts";
+import { BadObjectProblem, Problem } from "./problem.ts";
+import { attempt, type OffloadSteps, READ_BYTES } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
 
 /**
@@ -56,7 +56,7 @@ interface Written extends Pick<Upload, "topicId" | "partitions"> {
 }
 
 export class ObjectUploads {
-  readonly #steps: Steps;
+  readonly #steps: OffloadSteps;
   readonly #check: StoreCheck;
   readonly #comparison: ObjectComparison;
   #backlog: Backlog = emptyBacklog();
@@ -73,7 +73,7 @@ export class ObjectUploads {
   readonly #pressure: () => Pressure;
 
   constructor(
-    steps: Steps,
+    steps: OffloadSteps,
     check: StoreCheck,
     comparison: ObjectComparison,
     pressure: () => Pressure,
@@ -140,7 +140,7 @@ export class ObjectUploads {
     for (const each of due) {
       const own = yield* attempt(this.#upload(each));
       problem = own ?? problem;
-      const hasFailed = this.#isInterrupted || own instanceof BadObject;
+      const hasFailed = this.#isInterrupted || own instanceof BadObjectProblem;
       isFailing ||= hasFailed;
       if (hasFailed) break;
     }
@@ -270,11 +270,11 @@ export class ObjectUploads {
     if (problem === null) return;
     const failures = ++written.failures;
     const isCheckDue = (failures & (failures - 1)) === 0 && comparison.witnesses.length > 0;
-    if (isCheckDue && !(problem instanceof BadObject)) {
+    if (isCheckDue && !(problem instanceof BadObjectProblem)) {
       const own = yield* attempt(comparison.compare(written.object));
-      if (own instanceof BadObject) problem = own;
+      if (own instanceof BadObjectProblem) problem = own;
     }
-    if (problem instanceof BadObject) this.#abandon();
+    if (problem instanceof BadObjectProblem) this.#abandon();
     throw problem;
   }
 
@@ -345,7 +345,7 @@ export class ObjectUploads {
   }
 }
 
-function gapIn({ name, partitions }: Topic, id: PartitionId, offset: Offset): Problem {
+function gapIn({ name, partitions }: TopicEntry, id: PartitionId, offset: Offset): Problem {
   const where = `offset ${offset} of partition ${partitions.indexOf(id)}`;
   return new Problem(
     `the topic ${name} has a gap at ${where}, so it was compacted once: trim it past the gap, which deletes all earlier records`,

@@ -21,7 +21,7 @@ import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead, SegmentDigest } from "../../entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../log/format/digest.ts";
 import type { LogRead } from "../../log/protocol.ts";
-import type { Gate } from "../gate.ts";
+import type { ProposalGate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import type { DigestMessage } from "../wire/digest-wire.ts";
 import type { Disputes } from "./disputes.ts";
@@ -53,7 +53,7 @@ export interface DigestCounts {
 
 export class Digests {
   readonly #replica: Replica;
-  readonly #gate: Gate;
+  readonly #gate: ProposalGate;
   readonly #disputes: Disputes;
   readonly #readBytes: number;
   readonly #digestsMax: number;
@@ -65,7 +65,7 @@ export class Digests {
   #checked = 0;
   #unchecked = 0;
 
-  constructor(replica: Replica, gate: Gate, disputes: Disputes, sizes: LogSizes = {}) {
+  constructor(replica: Replica, gate: ProposalGate, disputes: Disputes, sizes: LogSizes = {}) {
     this.#readBytes = sizes.digestReadBytes ?? READ_BYTES;
     this.#digestsMax = sizes.digestsMax ?? DIGESTS_MAX;
     this.#replica = replica;

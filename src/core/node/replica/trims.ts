@@ -10,7 +10,7 @@ import type { AnnouncedTrims } from "../../raft/protocol.ts";
 import { NOTHING_KEPT } from "../../state/topic.ts";
 import type { Storage } from "./storage.ts";
 
-export class Trims {
+export class ReplicaTrims {
   readonly #replica: Storage;
   /** An entry was committed that may let the log delete something. */
   #mayTrim = false;

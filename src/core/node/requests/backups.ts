@@ -66,7 +66,7 @@ const ENDS = {
   "base-changed": "the checkpoint has changed since it was verified",
   "entries-unreadable": "its entries cannot be read",
 } as const;
-export type BackupEnd = keyof typeof ENDS;
+export type BackupEndReason = keyof typeof ENDS;
 
 export const BACKUP_RUNS = {
   code: "overloaded",
@@ -78,7 +78,7 @@ type FoundBase = Extract<LogBase, { kind: "base" }>;
 type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
 
 /** What a backup needs of this node's replica. */
-export type BackupSource = Pick<
+export type BackupReplica = Pick<
   Replica,
   "state" | "log" | "self" | "raft" | "hasMachine" | "pin" | "read" | "readBase" | "readBasePart"
 >;
@@ -106,12 +106,12 @@ interface Session {
 }
 
 export class Backups implements Duty {
-  readonly #replica: BackupSource;
+  readonly #replica: BackupReplica;
   readonly #output: OutputDraft;
   readonly #timeout: Micros;
   #session: Session | null = null;
 
-  constructor(replica: BackupSource, output: OutputDraft, timeout = BACKUP_TIMEOUT) {
+  constructor(replica: BackupReplica, output: OutputDraft, timeout = BACKUP_TIMEOUT) {
     this.#timeout = timeout;
     this.#replica = replica;
     this.#output = output;
@@ -305,7 +305,7 @@ export class Backups implements Duty {
   }
 
   /** This backup cannot continue; another one may begin. */
-  giveUp(reason: BackupEnd): void {
+  giveUp(reason: BackupEndReason): void {
     this.#end({ code: "backup-ended", what: ENDS[reason] }, reason);
   }
 
@@ -384,14 +384,14 @@ export class Backups implements Duty {
     session.deadline = earlier(after(now, this.#timeout), session.endsAt);
   }
 
-  #end(fault: Fault, reason: BackupEnd): void {
+  #end(fault: Fault, reason: BackupEndReason): void {
     const session = this.#session;
     if (session === null) return;
     if (session.asked !== null) this.#refuse(session.asked, fault);
     this.#release(reason);
   }
 
-  #release(reason: BackupEnd): void {
+  #release(reason: BackupEndReason): void {
     const { next = 0, cut } = this.#session ?? {};
     this.#session = null;
     this.#pin(null);

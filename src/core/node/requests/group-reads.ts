@@ -6,7 +6,7 @@ import type { PartitionId } from "../../base/ids.ts";
 import { firstByName } from "../../base/names.ts";
 import type { Writable } from "../../base/writable.ts";
 import { CONSUMER_TYPE, type GroupOffset } from "../../entries/groups.ts";
-import type { GroupDescription } from "../../groups/group-requests.ts";
+import type { DescribedGroup } from "../../groups/group-requests.ts";
 import type {
   Answer,
   ClientRequest,
@@ -24,11 +24,11 @@ const PAGE_PARTITIONS = 4000;
 export function groupsAnswer(
   state: State,
   request: Extract<ClientRequest, { kind: "read-groups" }>,
-  leader?: { describe(group: string): GroupDescription | null },
+  leader?: { describe(group: string): DescribedGroup | null },
 ): Answer {
   const { requestId, names, from = "", fromPartition, isLive, offsetsIn } = request;
   const groups: GroupInfo[] = [];
-  const live = new Map<string, GroupDescription>();
+  const live = new Map<string, DescribedGroup>();
   const answer = { kind: "groups", requestId, groups, ...(isLive ? { live } : {}) } as const;
   let weight = 0;
   for (const name of names ?? state.groups.names().filter((each) => each >= from)) {

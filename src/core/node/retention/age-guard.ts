@@ -9,7 +9,7 @@
 import type { Instant, WallMs } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
 import { LEAP_MS } from "../../log/retention/retention.ts";
-import { type Gap, idleSince } from "../../state/idle-clock.ts";
+import { type ClockGap, idleSince } from "../../state/idle-clock.ts";
 import { type Clocks, describeSpan } from "../clocks.ts";
 import type { Replica } from "../replica.ts";
 
@@ -108,7 +108,7 @@ export class AgeGuard {
   }
 
   /** The gaps of over a day that this node has not seen pass. Ascending. */
-  #longGaps(now: Instant, ageMsMax: number): readonly Gap[] {
+  #longGaps(now: Instant, ageMsMax: number): readonly ClockGap[] {
     const { idleClock, end } = this.#replica.state;
     const { at, timeBefore, hasGaps } = this.#begun;
     // Another leader may have written its entries with the old time after this node saw a leap.
@@ -127,7 +127,7 @@ export class AgeGuard {
    * Finds segments that span more time than the limit, and so may hide a gap. OLD DATA 0.1c: its state
    * records no gaps.
    */
-  #longSegments(ageMsMax: number): readonly Gap[] {
+  #longSegments(ageMsMax: number): readonly ClockGap[] {
     const { summary, start, extents } = this.#replica.log;
     // The first entries of a log have no time.
     const firstMs = this.#replica.state.topics.all.find(
@@ -164,7 +164,7 @@ export class AgeGuard {
 }
 
 /** The last of these ascending gaps, as far as they are still in doubt at `time`. */
-function inDoubt(gaps: readonly Gap[], time: WallMs): readonly Gap[] {
+function inDoubt(gaps: readonly ClockGap[], time: WallMs): readonly ClockGap[] {
   const last = gaps.slice(-DOUBTED_MAX);
   const since = idleSince(last, time, DOUBT_MS);
   return last.filter(({ to }) => to > since);

@@ -13,13 +13,13 @@ import { clockDraft, type EntryHead, type LogPoint } from "../../entries/entry.t
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import { CLOCK_TOLERANCE_MS, type Clocks } from "../clocks.ts";
 import type { Duty } from "../duty.ts";
-import type { Gate } from "../gate.ts";
+import type { ProposalGate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "./age-guard.ts";
 
 export class LogClock implements Duty {
   readonly #replica: Replica;
-  readonly #gate: Gate;
+  readonly #gate: ProposalGate;
   readonly #clocks: Clocks;
   readonly #notice: ReportNotice;
   readonly #timeout: Micros;
@@ -28,7 +28,7 @@ export class LogClock implements Duty {
    */
   #disagreement: { readonly since: Instant; readonly offset: number } | null = null;
 
-  constructor(replica: Replica, gate: Gate, clocks: Clocks, notice: ReportNotice) {
+  constructor(replica: Replica, gate: ProposalGate, clocks: Clocks, notice: ReportNotice) {
     this.#replica = replica;
     this.#gate = gate;
     this.#clocks = clocks;

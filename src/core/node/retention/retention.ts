@@ -20,7 +20,7 @@ import type { LogOutput } from "../../log/protocol.ts";
 import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { Clocks } from "../clocks.ts";
 import type { Duty, Pressure } from "../duty.ts";
-import type { Gate, Leadership } from "../gate.ts";
+import type { Leadership, ProposalGate } from "../gate.ts";
 import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
@@ -46,7 +46,7 @@ export class Retention implements Duty {
   readonly #agreedLimits: () => RetentionLimits;
   #limits: RetentionLimits;
   readonly #replica: Replica;
-  readonly #gate: Gate;
+  readonly #gate: ProposalGate;
   readonly #clocks: Clocks;
   readonly #isPaused: () => boolean;
   readonly #ages: AgeGuard;
@@ -64,7 +64,7 @@ export class Retention implements Duty {
   constructor(
     agreedLimits: () => RetentionLimits,
     replica: Replica,
-    gate: Gate,
+    gate: ProposalGate,
     clocks: Clocks,
     notice: ReportNotice,
     isPaused: () => boolean = () => false,

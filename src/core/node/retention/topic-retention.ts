@@ -26,8 +26,8 @@ import type {
   RetentionLimits,
 } from "../../log/retention/retention.ts";
 import type { State } from "../../state/state.ts";
-import type { Topic } from "../../state/topic.ts";
-import type { Gate, Leadership } from "../gate.ts";
+import type { TopicEntry } from "../../state/topic.ts";
+import type { Leadership, ProposalGate } from "../gate.ts";
 import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 
@@ -82,13 +82,13 @@ export class TopicRetention {
   /** Whether the last sweep has met records with an age limit. */
   hasAgeingRecords = false;
   readonly #replica: RetainedLog;
-  readonly #gate: Gate;
+  readonly #gate: ProposalGate;
   readonly #findWaitingTopics: FindWaitingTopics;
   #nodeLimits: RetentionLimits;
   /** When the next sweep begins. */
   #next: Instant = NEVER;
   /** The topics that this sweep has not reached, the next one last, and when it continues. */
-  #left: Topic[] = [];
+  #left: TopicEntry[] = [];
   #sliceAt: Instant = NEVER;
   #isLeader = false;
   #changedIndex = NO_INDEX;
@@ -101,7 +101,7 @@ export class TopicRetention {
   /** The node's own limits are those of `default`. */
   constructor(
     replica: RetainedLog,
-    gate: Gate,
+    gate: ProposalGate,
     nodeLimits: RetentionLimits = NO_LIMITS,
     findWaitingTopics: FindWaitingTopics = NONE_WAITING,
   ) {
@@ -159,7 +159,7 @@ export class TopicRetention {
       this.hasAgeingRecords = false;
       this.#left = this.#replica.state.topics.limited.toReversed();
       if (this.limitsDefaultAge || this.limitsDefaultSize)
-        this.#left.push(this.#topic(DEFAULT_TOPIC) as Topic);
+        this.#left.push(this.#topic(DEFAULT_TOPIC) as TopicEntry);
       this.#next = this.#nextPoll(now);
     }
     this.#sliceAt = after(now, SLICE_PAUSE);
@@ -190,7 +190,7 @@ export class TopicRetention {
     return this.#nodeLimits.bytesMax !== null && topics.hasCreated;
   }
 
-  #topic(name: string): Topic | null {
+  #topic(name: string): TopicEntry | null {
     const { topics } = this.#replica.state;
     const topic = topics.get(name);
     if (topic === null) return null;
@@ -219,10 +219,10 @@ export class TopicRetention {
   }
 
   /** The next topics with their present settings. Together they are no larger than one topic can be. */
-  #takeSlice(): Topic[] {
-    const slice: Topic[] = [];
+  #takeSlice(): TopicEntry[] {
+    const slice: TopicEntry[] = [];
     for (let room = PARTITIONS_MAX; this.#left.length > 0; this.#left.pop()) {
-      const topic = this.#topic((this.#left.at(-1) as Topic).name);
+      const topic = this.#topic((this.#left.at(-1) as TopicEntry).name);
       if (topic === null || topic.settings.cleanup === "compact") continue;
       room -= topic.partitions.length;
       if (room < 0 && slice.length > 0) break;
@@ -231,7 +231,7 @@ export class TopicRetention {
     return slice;
   }
 
-  #limits(slice: readonly Topic[], ageLimitOf: AgeLimitOf): PartitionLimits[] {
+  #limits(slice: readonly TopicEntry[], ageLimitOf: AgeLimitOf): PartitionLimits[] {
     const { topics } = this.#replica.state;
     return slice.flatMap(({ partitions, settings }) => {
       const { retentionMs, retentionBytes: bytesMax } = settings;

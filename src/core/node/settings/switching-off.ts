@@ -7,7 +7,7 @@ import { offloadOf } from "../../entries/offload-settings.ts";
 import { CLUSTER_DEFAULT, type TopicChange, UNLIMITED } from "../../entries/topics.ts";
 import { LATEST } from "../../state/history.ts";
 import type { State } from "../../state/state.ts";
-import type { Topic } from "../../state/topic.ts";
+import type { TopicEntry } from "../../state/topic.ts";
 
 /** A topic that stops offloading stays without a limit by size, now as a setting of its own. */
 export function keepingBacklog(change: TopicChange, state: State): TopicChange {
@@ -34,7 +34,7 @@ export function validateSwitchingOff(changes: SettingChanges, state: State): Fau
 }
 
 /** Whether offloading spares the topic a limit that the cluster has. */
-function isExempt({ settings, createdIndex }: Topic, state: State): boolean {
+function isExempt({ settings, createdIndex }: TopicEntry, state: State): boolean {
   const cluster = state.settings.latest;
   if (cluster["topic-retention-bytes"] === UNLIMITED || settings.retentionBytes !== CLUSTER_DEFAULT)
     return false;

@@ -18,7 +18,7 @@ import type { State } from "../../state/state.ts";
 import { IDS_FULL } from "../../state/transactions/transactions.ts";
 import type { Clocks } from "../clocks.ts";
 import type { Duty } from "../duty.ts";
-import type { Gate } from "../gate.ts";
+import type { ProposalGate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "../retention/age-guard.ts";
 import type { Retention } from "../retention/retention.ts";
@@ -39,7 +39,7 @@ type FullTable = AgeingTable | "table-bytes";
 export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "logTimeSince">;
   readonly options: { readonly logSizes?: LogSizes | undefined };
-  readonly gate: Gate;
+  readonly gate: ProposalGate;
   readonly clocks: Pick<Clocks, "stamp" | "leadershipChangedAt">;
   /** The memory for all tables on the smallest voter. */
   tableBytesMax(): number;
@@ -49,7 +49,7 @@ export interface ExpiryParts {
   crowded(now: Instant): void;
 }
 
-export class Expiry implements Duty {
+export class ExpiryDuty implements Duty {
   readonly #parts: ExpiryParts;
   #polledAt = 0 as Instant;
   #next: Instant = NEVER;

@@ -7,7 +7,7 @@ import type { Instant } from "../../base/ids.ts";
 import { PARTITIONS_MAX } from "../../entries/topics.ts";
 import { limitOf } from "../../state/limits.ts";
 import type { Replica } from "../replica.ts";
-import type { Expiry } from "./expiry.ts";
+import type { ExpiryDuty } from "./expiry.ts";
 
 const SHARE_FACTOR = 9;
 /** The most rounds of eviction for one request. */
@@ -17,12 +17,12 @@ const RETRY_MS_MIN = 1000;
 
 export class KeySpace {
   readonly #replica: Pick<Replica, "state">;
-  readonly #expiry: Pick<Expiry, "evictKeys" | "findKeyWaitMs">;
+  readonly #expiry: Pick<ExpiryDuty, "evictKeys" | "findKeyWaitMs">;
   readonly #tableBytesMax: () => number;
 
   constructor(
     replica: Pick<Replica, "state">,
-    expiry: Pick<Expiry, "evictKeys" | "findKeyWaitMs">,
+    expiry: Pick<ExpiryDuty, "evictKeys" | "findKeyWaitMs">,
     tableBytesMax: () => number,
   ) {
     this.#replica = replica;

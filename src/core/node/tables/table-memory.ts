@@ -10,7 +10,7 @@ import { ROW_BYTES } from "../../state/row-bytes.ts";
 import type { State } from "../../state/state.ts";
 import { type Growth, weighTable, weighTables } from "../../state/table-bytes.ts";
 import type { Replica } from "../replica.ts";
-import type { Expiry } from "./expiry.ts";
+import type { ExpiryDuty } from "./expiry.ts";
 
 /**
  * The share of the limit that each table may use even if the others have used it up, so that no table
@@ -22,12 +22,12 @@ const ROOM_TRIES = 8;
 
 export class TableMemory {
   readonly #replica: Pick<Replica, "state">;
-  readonly #expiry: Pick<Expiry, "freeBytes">;
+  readonly #expiry: Pick<ExpiryDuty, "freeBytes">;
   readonly #bytesMax: () => number;
 
   constructor(
     replica: Pick<Replica, "state">,
-    expiry: Pick<Expiry, "freeBytes">,
+    expiry: Pick<ExpiryDuty, "freeBytes">,
     bytesMax: () => number,
   ) {
     this.#replica = replica;

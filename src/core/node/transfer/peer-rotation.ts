@@ -6,18 +6,18 @@ import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
 
 /** What the rotation needs of this node's replica. */
-export interface ClusterView {
+export interface RotationView {
   readonly self: MemberId | null;
   readonly raft: Pick<Raft, "leader"> | null;
   readonly state: Pick<State, "membership">;
 }
 
 export class PeerRotation {
-  readonly #cluster: ClusterView;
+  readonly #cluster: RotationView;
   readonly #canBeAsked: (peer: MemberId) => boolean;
   #turn = 0;
 
-  constructor(cluster: ClusterView, canBeAsked: (peer: MemberId) => boolean) {
+  constructor(cluster: RotationView, canBeAsked: (peer: MemberId) => boolean) {
     this.#cluster = cluster;
     this.#canBeAsked = canBeAsked;
   }

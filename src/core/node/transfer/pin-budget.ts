@@ -17,7 +17,7 @@ const ROUNDS_MAX = 15;
 const SHORT_PAUSE_DIVISOR = 4;
 const ROUND: Micros = millis(60_000);
 
-export interface Lease {
+export interface PinLease {
   release(): void;
 }
 
@@ -25,7 +25,7 @@ export class PinBudget implements Duty {
   readonly #context: NodeContext;
   readonly #round: Micros;
   /** Each with the function that tells its holder of a revocation. */
-  readonly #leases = new Map<Lease, (now: Instant) => void>();
+  readonly #leases = new Map<PinLease, (now: Instant) => void>();
   #isPinned = false;
   /** When the budget is used up. */
   #pauseAt = NEVER;
@@ -46,13 +46,13 @@ export class PinBudget implements Duty {
   }
 
   /** Null during a pause. */
-  lease(now: Instant, revoked: (now: Instant) => void): Lease | null {
+  lease(now: Instant, revoked: (now: Instant) => void): PinLease | null {
     if (now < this.#resumeAt) return null;
     // Attempts that follow each other closely share a budget.
     if (this.#leases.size === 0 && now - this.#releasedAt >= this.#round) {
       this.#pauseAt = after(now, (ROUNDS_MAX * this.#round) as Micros);
     }
-    const lease: Lease = {
+    const lease: PinLease = {
       release: () => {
         if (this.#leases.delete(lease)) this.#releasedAt = this.#context.now();
       },
@@ -63,7 +63,7 @@ export class PinBudget implements Duty {
   }
 
   /** Whether the files are still pinned for this lease. */
-  holds(lease: Lease): boolean {
+  holds(lease: PinLease): boolean {
     return this.#isPinned && this.#leases.has(lease);
   }
 

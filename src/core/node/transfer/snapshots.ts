@@ -45,7 +45,7 @@ import {
   WINDOW_PARTS,
 } from "../wire/snapshot-wire.ts";
 import type { Downloads } from "./downloads.ts";
-import type { Lease, PinBudget } from "./pin-budget.ts";
+import type { PinBudget, PinLease } from "./pin-budget.ts";
 import { Window } from "./window.ts";
 
 export interface SnapshotsOptions {
@@ -77,7 +77,7 @@ interface Sending {
   askAt: Instant;
   asked: number;
   /** Held while a snapshot with frames is sent. */
-  lease?: Lease;
+  lease?: PinLease;
   /** Until the receiver asks for them. */
   frames?: SnapshotFrames | undefined;
 }

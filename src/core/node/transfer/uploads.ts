@@ -27,7 +27,7 @@ import { WINDOW_PARTS } from "../wire/snapshot-wire.ts";
 import type { TransferMessage } from "../wire/transfer-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 import { type SendTransfer, SILENCES_MAX } from "./download.ts";
-import type { Lease, PinBudget } from "./pin-budget.ts";
+import type { PinBudget, PinLease } from "./pin-budget.ts";
 import type { Snapshots } from "./snapshots.ts";
 import { Window } from "./window.ts";
 
@@ -46,7 +46,7 @@ export interface FrameSource {
 interface Upload extends FrameSource {
   readonly to: MemberId;
   readonly ids: Pick<TransferMessage, "download" | "upload">;
-  readonly lease: Lease;
+  readonly lease: PinLease;
   /** The frames in (sent, last] are still to be sent. */
   sent: LogIndex;
   last: LogIndex;

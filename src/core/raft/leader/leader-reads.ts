@@ -8,19 +8,19 @@ import { earlier, type Instant, type LogIndex, type MemberId, NEVER } from "../.
 import type { WaitingRead } from "../forwarded-reads.ts";
 
 /** A read of this server's host, or a request of another server for all its waiting reads. */
-export type Reader =
+export type ReadRequester =
   | ({ readonly kind: "here" } & WaitingRead)
   | { readonly kind: "peer"; readonly peer: MemberId; readonly sequence: number };
 
 interface Batch {
   readonly round: number;
   readonly readIndex: LogIndex;
-  readonly readers: readonly Reader[];
+  readonly readers: readonly ReadRequester[];
 }
 
 export class LeaderReads {
   /** Arrived after the latest round began. */
-  #fresh: Reader[] = [];
+  #fresh: ReadRequester[] = [];
   /** Ascending by round. */
   #batches: Batch[] = [];
   #waiting = 0;
@@ -40,7 +40,7 @@ export class LeaderReads {
     return this.#fresh.length > 0;
   }
 
-  add(reader: Reader): void {
+  add(reader: ReadRequester): void {
     this.#fresh.push(reader);
     this.#waiting += 1;
     if (reader.kind === "here") this.#deadline = earlier(this.#deadline, reader.deadline);
@@ -60,7 +60,7 @@ export class LeaderReads {
   release(
     confirmedRound: number,
     commitIndex: LogIndex,
-    answer: (reader: Reader, readIndex: LogIndex) => void,
+    answer: (reader: ReadRequester, readIndex: LogIndex) => void,
   ): void {
     let released = 0;
     for (const { round, readIndex, readers } of this.#batches) {
@@ -77,7 +77,7 @@ export class LeaderReads {
   takeLate(now: Instant): WaitingRead[] {
     if (now < this.#deadline) return [];
     const late: WaitingRead[] = [];
-    const isInTime = (reader: Reader): boolean => {
+    const isInTime = (reader: ReadRequester): boolean => {
       if (reader.kind === "peer" || now < reader.deadline) return true;
       late.push(reader);
       return false;
@@ -95,7 +95,7 @@ export class LeaderReads {
   }
 
   /** Removes and returns all reads. */
-  takeAll(): Reader[] {
+  takeAll(): ReadRequester[] {
     const all = this.#all();
     this.#batches = [];
     this.#fresh = [];
@@ -110,12 +110,12 @@ export class LeaderReads {
     const readers = this.#all();
     assert(readers.length === this.#waiting, "waiting reads are counted", this.#waiting);
     assert(this.#batches.length <= this.#waiting, "only rounds with a read are kept");
-    const isTimed = (each: Reader): boolean =>
+    const isTimed = (each: ReadRequester): boolean =>
       each.kind === "peer" || each.deadline >= this.deadline;
     assert(readers.every(isTimed), "no read has a deadline before the first one");
   }
 
-  #all(): Reader[] {
+  #all(): ReadRequester[] {
     return this.#batches.flatMap(({ readers }) => readers).concat(this.#fresh);
   }
 }

@@ -26,7 +26,7 @@ import type { Tally, VoteReply } from "../candidate.ts";
 import type { WaitingRead } from "../forwarded-reads.ts";
 import type { MembershipTarget, PeerStatus, RaftMessage, Refusal, Verdict } from "../protocol.ts";
 import type { Server } from "../server.ts";
-import { LeaderReads, type Reader } from "./leader-reads.ts";
+import { LeaderReads, type ReadRequester } from "./leader-reads.ts";
 import { LeadershipTransfer } from "./leadership-transfer.ts";
 import { changeTo, leaveJoint } from "./membership-change.ts";
 import { PeerTable } from "./peers.ts";
@@ -277,7 +277,7 @@ export class Leader {
     this.#configurationCommitted(now);
   }
 
-  requestRead(reader: Reader): boolean {
+  requestRead(reader: ReadRequester): boolean {
     if (this.#reads.waiting >= this.#server.options.readsWaitingMax) return false;
     this.#reads.add(reader);
     return true;
@@ -383,7 +383,7 @@ export class Leader {
     this.#pending.push({ kind: "committed", proposalId, index, term, offset });
   }
 
-  #answer(reader: Reader, readIndex: LogIndex): void {
+  #answer(reader: ReadRequester, readIndex: LogIndex): void {
     const { outbox } = this.#server;
     if (reader.kind === "here") {
       outbox.readVerdict({ kind: "ready", readId: reader.readId, readIndex });

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import {
   ACCESS,
   Access,
-  type AccessTable,
+  type MethodRights,
   sufficientFor,
 } from "../../../../src/api/service/access.ts";
 import { Caller } from "../../../../src/api/service/caller.ts";
@@ -17,7 +17,7 @@ const authorizer = {
     RIGHTS.has(`${subject} ${object} ${action}`),
 };
 
-function accessWith(table?: AccessTable, anonymous: string | null = null) {
+function accessWith(table?: MethodRights, anonymous: string | null = null) {
   const notices: Notice[] = [];
   const telemetry = { notice: (notice: Notice) => void notices.push(notice) };
   return { access: new Access(authorizer, telemetry, anonymous, table), notices };

@@ -10,7 +10,7 @@ import {
   assertDeadSegment,
   proveCopied,
   proveDead,
-  type Removal,
+  type RemovalReason,
 } from "../../../../src/core/log/archive/invariants.ts";
 import {
   type ArchiveFile,
@@ -18,7 +18,7 @@ import {
   NO_ARCHIVE,
 } from "../../../../src/core/log/archive/manifest.ts";
 import { EMPTY_SUMMARY, type Starts } from "../../../../src/core/log/archive/summary.ts";
-import { type Row, TableBuilder } from "../../../../src/core/log/archive/table.ts";
+import { type ArchivedRow, TableBuilder } from "../../../../src/core/log/archive/table.ts";
 import type { Flow } from "../../../../src/core/log/flow.ts";
 
 const ID = 7 as PartitionId;
@@ -32,8 +32,13 @@ describe("a change of the manifest", () => {
   const mark = { id: ID, cleanTo: index(9), purgedTo: index(9) };
   const summary = { ...EMPTY_SUMMARY, asOf: index(20), marks: [mark] };
   const old = { ...NO_ARCHIVE, end: point(20), summary, files: [first, second] };
-  const merged: Removal = { kind: "counted", files: old.files, copy: [copy], asOf: index(20) };
-  const repaired = (to: number): Removal => ({
+  const merged: RemovalReason = {
+    kind: "counted",
+    files: old.files,
+    copy: [copy],
+    asOf: index(20),
+  };
+  const repaired = (to: number): RemovalReason => ({
     kind: "repaired",
     after: index(0),
     through: index(to),
@@ -43,7 +48,7 @@ describe("a change of the manifest", () => {
     summary: { ...summary, origin: point(to) },
   });
   const change =
-    (changes: Partial<ArchiveManifest>, removal?: Removal, isFrozen = false) =>
+    (changes: Partial<ArchiveManifest>, removal?: RemovalReason, isFrozen = false) =>
     () =>
       assertChange(old, { ...old, ...changes }, removal ? [removal] : [], isFrozen);
 
@@ -75,20 +80,20 @@ describe("a change of the manifest", () => {
 describe("the count of live frames", () => {
   // The old file has three frames, with the offsets 0-1, 2-3 and 4-5.
   const old = file(1, 0, 3);
-  const rows = [2, 4, 6].map((endOffset) => ({ endOffset }) as Row);
+  const rows = [2, 4, 6].map((endOffset) => ({ endOffset }) as ArchivedRow);
   const done = <Value>(value: Value) => ({
     [Symbol.iterator]: () => ({ next: () => ({ done: true, value }) }),
   });
   const reader = {
     extents: () => done([{ id: ID, offset: 0, endOffset: 6, rows: 3 }]),
-    firstRow: (_: unknown, __: unknown, holds: (row: Row) => boolean) =>
+    firstRow: (_: unknown, __: unknown, holds: (row: ArchivedRow) => boolean) =>
       done({ nth: rows.findIndex(holds) }),
   } as unknown as FileReader;
   const from = (start: number | null, at = 3): Starts => ({
     at: index(at),
     startOf: () => start as Offset | null,
   });
-  const run = (flow: Flow<Removal>) => flow.next().value;
+  const run = (flow: Flow<RemovalReason>) => flow.next().value;
 
   function tableOf(...offsets: number[]): TableBuilder {
     const table = new TableBuilder();

@@ -5,7 +5,7 @@ import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
 import { concat, freeze } from "../../../../src/core/base/encoding/bytes.ts";
 import { FileWriter } from "../../../../src/core/log/archive/file-writer.ts";
 import { scanFrames } from "../../../../src/core/log/archive/runs.ts";
-import type { Flow, Operation } from "../../../../src/core/log/flow.ts";
+import type { Flow, FlowOperation } from "../../../../src/core/log/flow.ts";
 import { UNPACED } from "../../../../src/core/log/pace.ts";
 import { Packer } from "../../../../src/core/log/packs/packer.ts";
 import { entriesOf, events } from "./frames.ts";
@@ -16,7 +16,7 @@ const RUN_BYTES = 65_536;
 function finish<Result>(flow: Flow<Result>, written: Uint8Array[] = []): Result {
   for (let step = flow.next([]); ;) {
     if (step.done) return step.value;
-    const operations = step.value as Operation[];
+    const operations = step.value as FlowOperation[];
     for (const each of operations)
       if (each.kind === "write-at" && each.file.endsWith(".archive")) written.push(...each.parts);
     step = flow.next(operations.map(() => ({ kind: "done" })));

@@ -4,9 +4,9 @@ import { describe, expect, test } from "vitest";
 import type { NodeId, WallMs } from "../../../../src/core/base/ids.ts";
 import type { Founding } from "../../../../src/core/entries/founding.ts";
 import {
-  type Candidate,
-  type ChangeView,
+  type CandidatesView,
   candidateOf,
+  type GossipedNode,
   planChange,
   planFounding,
   type Seen,
@@ -19,7 +19,7 @@ const CLUSTER = "00112233445566778899aabbccddeeff";
 const SIDE = { clusterId: CLUSTER, founding: null, joinsAny: false };
 const instance = (digit: string) => digit.repeat(32);
 
-function candidate(name: string, rest: Partial<Candidate> = {}): Candidate {
+function candidate(name: string, rest: Partial<GossipedNode> = {}): GossipedNode {
   const address = `${name}:8400`;
   const plain = { stage: "member", instance: instance("1"), expect: null } as const;
   return { name: name as NodeId, address, ...plain, ...rest };
@@ -104,7 +104,7 @@ describe("the leader", () => {
     ...rest,
   });
   const down = { isUp: false } as const;
-  function view(members: MemberInfo[], rest: Partial<ChangeView> = {}): ChangeView {
+  function view(members: MemberInfo[], rest: Partial<CandidatesView> = {}): CandidatesView {
     return {
       status: { name: "a" as NodeId, members },
       candidates: [],

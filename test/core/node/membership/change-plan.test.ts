@@ -8,7 +8,10 @@ import {
   memberId,
   membershipOf,
 } from "../../../../src/core/entries/cluster-members.ts";
-import { type Change, planChange } from "../../../../src/core/node/membership/change-plan.ts";
+import {
+  planChange,
+  type RequestedChange,
+} from "../../../../src/core/node/membership/change-plan.ts";
 import { naming } from "../../../naming.ts";
 
 const member = (name: string, instance = "1"): Member => {
@@ -21,7 +24,7 @@ const wiped = member("c", "2");
 const pendingVote: Member = { ...wiped, isOwedVote: true };
 
 function plan(
-  change: Change,
+  change: RequestedChange,
   voters: Member[],
   learners: Member[],
   answering: Member[],
@@ -102,7 +105,7 @@ describe("a member that is named", () => {
   });
 
   test("is refused at once if no voter would be left", () => {
-    const changes: Change[] = [
+    const changes: RequestedChange[] = [
       { kind: "remove", name: name("a") },
       { kind: "demote", name: name("a") },
       { kind: "set", voters: [], learners: [name("a")] },
@@ -126,7 +129,7 @@ describe("a member that is named", () => {
 describe("a replacement", () => {
   test("keeps its vote when it takes the place of a learner", () => {
     const change = { kind: "replace", name: name("d"), withName: name("c"), withAddress: "c:1" };
-    expect(plan(change as Change, [a, b, c], [d], [c])).toEqual(proposal([a, b, c], []));
+    expect(plan(change as RequestedChange, [a, b, c], [d], [c])).toEqual(proposal([a, b, c], []));
   });
 
   const swap = {
@@ -177,7 +180,7 @@ describe("a membership says what is left to the operator:", () => {
   const add = { kind: "add", name: name("d"), address: "d:1", asVoter: true } as const;
   const byOther = { kind: "replace", name: name("d"), withName: name("c"), withAddress: "c:1" };
 
-  test.each<[string, Change, Member[], Member[], Member[], Member[]]>([
+  test.each<[string, RequestedChange, Member[], Member[], Member[], Member[]]>([
     ["a member that was removed", remove, [a, b, c, d], [], [], [d]],
     [
       "not one that was removed because it had failed",
@@ -188,7 +191,7 @@ describe("a membership says what is left to the operator:", () => {
       [],
     ],
     ["a member that was demoted", { ...remove, kind: "demote" }, [a, b, c, d], [], [], [d]],
-    ["a member that another one replaced", byOther as Change, [a, b, c, d], [], [], [d]],
+    ["a member that another one replaced", byOther as RequestedChange, [a, b, c, d], [], [], [d]],
     [
       "members that a set leaves out",
       { kind: "set", voters: [name("a")], learners: [name("b")] },
@@ -235,7 +238,7 @@ describe("a membership says what is left to the operator:", () => {
   test("and discovery cannot add such a member until it is restarted, whatever gossip says", () => {
     const membership = membershipOf([a, b, c], [], founding, of(d));
     const greetings = [b, c, d].map(({ id, address }) => ({ member: id, address, awaits: false }));
-    const stepOf = (change: Change, start: number) => {
+    const stepOf = (change: RequestedChange, start: number) => {
       const view = {
         self: a.id,
         membership,

@@ -11,7 +11,7 @@ import { EMPTY_SUMMARY, FROM_ZERO } from "../../../../src/core/log/archive/summa
 import { OutputDraft } from "../../../../src/core/node/output.ts";
 import {
   BACKUP_TIME_MAX,
-  type BackupSource,
+  type BackupReplica,
   Backups,
 } from "../../../../src/core/node/requests/backups.ts";
 import { entriesAfter } from "../../log/driver.ts";
@@ -28,7 +28,7 @@ function pointAt(index: number): LogPoint {
   return { index: index as LogIndex, term, timestamp, endOffset: (offset + count) as Offset };
 }
 
-let room: BackupSource["log"]["room"];
+let room: BackupReplica["log"]["room"];
 let trimmed: { startOffset: number; topics: { keptFrom: number | null } };
 let log: Asked;
 let output: OutputDraft;
@@ -62,7 +62,7 @@ beforeEach(() => {
     readBase: log.readBase,
     readBasePart: log.readBasePart,
   };
-  backups = new Backups(source as unknown as BackupSource, output);
+  backups = new Backups(source as unknown as BackupReplica, output);
 });
 
 const answers = () => output.take()?.answers ?? [];

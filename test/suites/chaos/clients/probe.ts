@@ -3,7 +3,7 @@
 
 import { ERROR } from "../../../../src/api/kafka/protocol/error-codes.ts";
 import { ListOffsets, Produce } from "../../../../src/api/kafka/protocol/record-apis.ts";
-import { Connection } from "../../../../src/cli/kafka-tools/connection.ts";
+import { BrokerConnection } from "../../../../src/cli/kafka-tools/connection.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../../../src/core/entries/kafka-batch.ts";
 import { contentOf, type Draft, type Written } from "../check/ledger.ts";
 import { hostOf, type NodeName, portOf } from "../rig/addresses.ts";
@@ -23,7 +23,7 @@ export interface Known {
 export async function probe(world: World, node: NodeName, known: Known): Promise<void> {
   const address = { host: hostOf(node), port: portOf(node, "kafka") };
   while (await world.phases.nextWrite(300)) {
-    const connection = await Connection.open(address, TIMEOUT_MS).catch(() => null);
+    const connection = await BrokerConnection.open(address, TIMEOUT_MS).catch(() => null);
     if (connection === null) continue;
     let isOpen = true;
     while (isOpen && (await world.phases.nextWrite(400))) {
@@ -36,7 +36,7 @@ export async function probe(world: World, node: NodeName, known: Known): Promise
 }
 
 /** Null if the connection breaks or stays silent. */
-async function answerOf<Answer>(connection: Connection, asking: Promise<Answer>) {
+async function answerOf<Answer>(connection: BrokerConnection, asking: Promise<Answer>) {
   const timer = setTimeout(() => connection.close(), TIMEOUT_MS);
   const answer = await asking.catch(() => null);
   clearTimeout(timer);
@@ -44,7 +44,7 @@ async function answerOf<Answer>(connection: Connection, asking: Promise<Answer>)
 }
 
 /** Returns whether the member has answered. */
-async function append(world: World, connection: Connection, known: Known): Promise<boolean> {
+async function append(world: World, connection: BrokerConnection, known: Known): Promise<boolean> {
   const { ledger, pauses, findings } = world;
   // After a timeout, a later record may overtake this one. So each has a writer of its own.
   const record = ledger.add(`probe-${ledger.records.length}`, DRAFT, null, Date.now());
@@ -65,7 +65,7 @@ async function append(world: World, connection: Connection, known: Known): Promi
 
 async function askForEnd(
   { findings }: World,
-  connection: Connection,
+  connection: BrokerConnection,
   known: Known,
   node: NodeName,
 ): Promise<boolean> {

@@ -9,9 +9,9 @@ import path from "node:path";
 import { inspect } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import {
-  type Credentials,
   credentialsOf,
   formatUsers,
+  type ScramCredentials,
 } from "../../../../src/adapters/kafka/users.ts";
 import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import { RPC } from "../../../../src/api/proto/rpcs.ts";
@@ -28,7 +28,7 @@ const root = await certificates.client("root");
 const [rpc, rest] = await findFreePorts(2);
 const addresses = [`127.0.0.1:${rpc}`];
 const password = "sésame: open-up";
-const users = new Map<string, Credentials>();
+const users = new Map<string, ScramCredentials>();
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const as = (user: string, given = password) => ({
   authorization: `Basic ${base64(`${user}:${given}`)}`,

@@ -2,11 +2,11 @@
 
 import path from "node:path";
 import { type TestContext, vi } from "vitest";
-import type { Report } from "../../../../src/testing/programs/report.ts";
+import type { ProgramReport } from "../../../../src/testing/programs/report.ts";
 import { cairn, useFolder, useProgram } from "../../e2e/program.ts";
 import { requireDriver } from "../kafka/cluster.ts";
 
-export interface Result extends Report {
+export interface Result extends ProgramReport {
   readonly verdict: string;
   readonly error: { readonly code: string; readonly message: string } | null;
 }

@@ -22,7 +22,14 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
 import { currentCluster } from "../cluster.ts";
 import { OK, type Result, refused, resultOf } from "../errors.ts";
-import { type Call, Disconnect, type Handler, type Reply, type Right, serve } from "../handler.ts";
+import {
+  type ApiHandler,
+  Disconnect,
+  type KafkaCall,
+  type Reply,
+  type Right,
+  serve,
+} from "../handler.ts";
 import { asIs, denialOfCluster } from "../rights.ts";
 
 type Filter = RequestOf<typeof DescribeAcls>;
@@ -36,7 +43,7 @@ const [FIRST, FIRST_PATTERN] = [2, 3];
 /** The rules in one entry. */
 const ENTRY_RULES = 100;
 
-export const ACL_HANDLERS: readonly Handler[] = [
+export const ACL_HANDLERS: readonly ApiHandler[] = [
   serve(DescribeAcls, ifEnabled(LIST_RIGHTS, asIs), describe),
   serve(
     CreateAcls,
@@ -53,8 +60,8 @@ export const ACL_HANDLERS: readonly Handler[] = [
 /** The handler runs on a member that has caught up, so a tool sees its own changes at every broker. */
 export function ifEnabled<Request, Response>(
   need: Need,
-  refuse: (request: NoInfer<Request>, denied: Result, call: Call) => Sliced<NoInfer<Response>>,
-  ifDisabled: (call: Call) => Result | null = () => DISABLED,
+  refuse: (request: NoInfer<Request>, denied: Result, call: KafkaCall) => Sliced<NoInfer<Response>>,
+  ifDisabled: (call: KafkaCall) => Result | null = () => DISABLED,
 ): Right<Request, Response> {
   return async (request, call, handle) => {
     const cluster = await currentCluster(call);
@@ -66,7 +73,7 @@ export function ifEnabled<Request, Response>(
 }
 
 export async function changeRights(
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   change: Partial<AccessChange>,
 ): Promise<Result> {
   const answer = await service.rights.change(caller, change, { mayForward: true });
@@ -78,7 +85,7 @@ export async function changeRights(
 
 /** The result of each rule. A request that fails halfway leaves no more allowed than before or after it. */
 async function changeRules(
-  call: Call,
+  call: KafkaCall,
   list: "addRules" | "removeRules",
   rules: Iterable<AccessRule>,
 ): Promise<Map<AccessRule, Result>> {
@@ -96,7 +103,7 @@ async function changeRules(
 
 async function create(
   { creations }: RequestOf<typeof CreateAcls>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof CreateAcls>> {
   const { slices } = call.service;
   const checked = await slices.map(creations, (given) => {
@@ -124,7 +131,7 @@ async function create(
   };
 }
 
-async function describe(filter: Filter, call: Call): Promise<Reply<typeof DescribeAcls>> {
+async function describe(filter: Filter, call: KafkaCall): Promise<Reply<typeof DescribeAcls>> {
   const matches = matcherOf(filter);
   if (matches === null) return UNKNOWN_CODE;
   const resources = new Map<string, Binding & { acls: Binding[] }>();
@@ -140,7 +147,7 @@ async function describe(filter: Filter, call: Call): Promise<Reply<typeof Descri
 
 async function remove(
   { filters }: RequestOf<typeof DeleteAcls>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DeleteAcls>> {
   const found = await call.service.slices.run(findMatches(filters, call));
   if (found === null)
@@ -168,7 +175,7 @@ async function remove(
  */
 function* findMatches(
   filters: readonly Filter[],
-  call: Call,
+  call: KafkaCall,
 ): Steps<(AccessRule[] | null)[] | null> {
   const found: (AccessRule[] | null)[] = [];
   // Bound the total, because overlapping filters could multiply the size of the response.
@@ -189,7 +196,7 @@ function* findMatches(
 /** Returns the rules that a filter may match: those of its principal, or all if it names none. */
 function findCandidates(
   { principalFilter: principal }: Filter,
-  { service }: Call,
+  { service }: KafkaCall,
 ): readonly AccessRule[] {
   const view = service.rights.lease.views?.committed;
   if (view === undefined) return [];

@@ -13,8 +13,14 @@ import { clusterNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { brokerIdsOf, type Cluster } from "../cluster.ts";
 import { type KafkaFault, OK, type Result, refused, resultOf } from "../errors.ts";
-import type { Call } from "../handler.ts";
-import { type ConfigValues, type Defaults, type Described, SOURCE, TYPE } from "./topic-configs.ts";
+import type { KafkaCall } from "../handler.ts";
+import {
+  type ConfigValues,
+  type Defaults,
+  type DescribedConfig,
+  SOURCE,
+  TYPE,
+} from "./topic-configs.ts";
 
 const BY_KAFKA_NAME: ReadonlyMap<string, ClusterSettingName> = new Map(
   CLUSTER_SETTING_NAMES.flatMap((name) => {
@@ -23,7 +29,10 @@ const BY_KAFKA_NAME: ReadonlyMap<string, ClusterSettingName> = new Map(
   }),
 );
 
-function settingOf(name: ClusterSettingName, { service }: Call): Omit<Described, "name"> {
+function settingOf(
+  name: ClusterSettingName,
+  { service }: KafkaCall,
+): Omit<DescribedConfig, "name"> {
   const {
     standard,
     high,
@@ -47,7 +56,7 @@ function settingOf(name: ClusterSettingName, { service }: Call): Omit<Described,
 }
 
 /** The defaults that depend on the cluster, for a topic that offloads or for another one. */
-export function defaultsOf(call: Call, isOffloading = false): Defaults {
+export function defaultsOf(call: KafkaCall, isOffloading = false): Defaults {
   const members = call.service.status()?.members ?? [];
   const voters = members.filter(({ standing }) => standing === "voter").length;
   return {
@@ -76,8 +85,8 @@ function refusalOfId(id: string, { replicas }: Cluster): KafkaFault | null {
 export function brokerConfigsOf(
   id: string,
   cluster: Cluster,
-  call: Call,
-): Described[] | KafkaFault {
+  call: KafkaCall,
+): DescribedConfig[] | KafkaFault {
   const settings = [...BY_KAFKA_NAME].map(([name, own]) => ({ name, ...settingOf(own, call) }));
   if (id === "") return settings.filter(({ configSource }) => configSource === SOURCE.cluster);
   const fixed = readOnly([
@@ -94,18 +103,18 @@ export function brokerConfigsOf(
 }
 
 /** A broker knows only its own listeners. Clients ask the broker that they want described. */
-function listenersOf(id: string, { service, listenerConfig = {} }: Call): [string, string][] {
+function listenersOf(id: string, { service, listenerConfig = {} }: KafkaCall): [string, string][] {
   const { name = "", members = [] } = service.status() ?? {};
   const own = brokerIdsOf(members.map((member) => member.id)).get(name);
   return `${own}` === id ? Object.entries(listenerConfig) : [];
 }
 
 /** All groups have the broker's values. */
-export function groupConfigsOf({ sessionMs }: Call): Described[] {
+export function groupConfigsOf({ sessionMs }: KafkaCall): DescribedConfig[] {
   return readOnly([["consumer.session.timeout.ms", TYPE.int, sessionMs]]);
 }
 
-function readOnly(rows: readonly (readonly [string, number, unknown])[]): Described[] {
+function readOnly(rows: readonly (readonly [string, number, unknown])[]): DescribedConfig[] {
   return rows.map(([name, configType, value]) => ({
     name,
     value: `${value}`,
@@ -120,7 +129,7 @@ export async function alterBroker(
   id: string,
   values: ConfigValues,
   cluster: Cluster,
-  call: Call,
+  call: KafkaCall,
   validateOnly: boolean,
 ): Promise<Result> {
   const unknown = refusalOfId(id, cluster);

@@ -11,13 +11,13 @@ import {
   RenewDelegationToken,
 } from "../../protocol/operator-apis.ts";
 import { OK, refused } from "../errors.ts";
-import { type Handler, serve } from "../handler.ts";
+import { type ApiHandler, serve } from "../handler.ts";
 import { asIs, forAnyone, forCluster } from "../rights.ts";
 
 const NO_QUOTAS = refused(ERROR.policyViolation, "Cairn has no quotas");
 const NO_TOKENS = { errorCode: ERROR.delegationTokenAuthDisabled };
 
-export const CLIENT_HANDLERS: readonly Handler[] = [
+export const CLIENT_HANDLERS: readonly ApiHandler[] = [
   serve(DescribeClientQuotas, forCluster("describe-configs", asIs), () => OK),
   serve(
     AlterClientQuotas,

@@ -11,9 +11,9 @@ import {
   DescribeConfigs,
   IncrementalAlterConfigs,
 } from "../../protocol/topic-apis.ts";
-import type { Catalogue } from "../cluster.ts";
+import type { TopicCatalogue } from "../cluster.ts";
 import { type KafkaFault, type Result, refused } from "../errors.ts";
-import type { Call, Handler, Reply } from "../handler.ts";
+import type { ApiHandler, KafkaCall, Reply } from "../handler.ts";
 import { type Denial, denialOfCluster, denialOfTopic, forEach } from "../rights.ts";
 import { alterBroker, brokerConfigsOf, defaultsOf, groupConfigsOf } from "./broker-configs.ts";
 import {
@@ -27,7 +27,7 @@ import {
 import { changeSettings } from "./topic-changes.ts";
 import {
   type ConfigValues,
-  type Described,
+  type DescribedConfig,
   settingsOf,
   TOPIC_CONFIGS,
   TYPE,
@@ -44,7 +44,7 @@ interface Resource {
 
 type Alteration = Item<RequestOf<typeof IncrementalAlterConfigs>["resources"]>;
 
-export const CONFIG_HANDLERS: readonly Handler[] = [
+export const CONFIG_HANDLERS: readonly ApiHandler[] = [
   serveWithTopics(
     DescribeConfigs,
     forEach(["resources", "results"], denialOfReading, refusalOf),
@@ -75,13 +75,13 @@ export const CONFIG_HANDLERS: readonly Handler[] = [
   ),
 ];
 
-function denialOfReading({ resourceType, resourceName }: Resource, call: Call): Denial {
+function denialOfReading({ resourceType, resourceName }: Resource, call: KafkaCall): Denial {
   return resourceType === TOPIC
     ? denialOfTopic(call, resourceName, "describe-configs")
     : denialOfCluster(call, "describe-configs");
 }
 
-function denialOfChange({ resourceType, resourceName }: Resource, call: Call): Denial {
+function denialOfChange({ resourceType, resourceName }: Resource, call: KafkaCall): Denial {
   return resourceType === TOPIC
     ? denialOfTopic(call, resourceName, "alter-configs")
     : denialOfCluster(call, "alter-configs");
@@ -97,14 +97,14 @@ function namesIn({ resources }: { readonly resources: readonly Resource[] }): st
 
 async function describeConfigs(
   { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof DescribeConfigs>,
-  known: Catalogue,
-  call: Call,
+  known: TopicCatalogue,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeConfigs>> {
   const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
   const describe = ({
     resourceType,
     resourceName: name,
-  }: Resource): (() => Described[]) | KafkaFault => {
+  }: Resource): (() => DescribedConfig[]) | KafkaFault => {
     if (resourceType === BROKER) {
       const configs = brokerConfigsOf(name, known.cluster, call);
       return isFault(configs) ? configs : () => configs;
@@ -118,7 +118,7 @@ async function describeConfigs(
           topicConfigsOf(topic.stored ?? topic.settings, topic.localRetention ? offloading : plain)
       : (refusalOfName(name) ?? unknownTopic(name));
   };
-  const show = (config: Described) => ({
+  const show = (config: DescribedConfig) => ({
     ...config,
     synonyms: includeSynonyms ? [{ ...config, source: config.configSource }] : [],
     documentation: includeDocumentation ? config.documentation : null,
@@ -133,7 +133,7 @@ async function describeConfigs(
     const { resourceType, resourceName, configurationKeys: keys } = resource;
     const listAll = describe(resource);
     if (typeof listAll !== "function") return refusalOf(resource, listAll);
-    const isWanted = ({ name }: Described): boolean => !keys?.length || keys.includes(name);
+    const isWanted = ({ name }: DescribedConfig): boolean => !keys?.length || keys.includes(name);
     const configs = LazyList.for(() => listAll().filter(isWanted).map(show));
     return { resourceType, resourceName, configs };
   });
@@ -142,8 +142,8 @@ async function describeConfigs(
 
 async function alterConfigs(
   { resources, validateOnly }: RequestOf<typeof IncrementalAlterConfigs>,
-  known: Catalogue,
-  call: Call,
+  known: TopicCatalogue,
+  call: KafkaCall,
   resets: ConfigValues = [],
 ): Promise<Reply<typeof IncrementalAlterConfigs>> {
   const nameOf = ({ resourceType, resourceName }: Resource): Resource => ({

@@ -4,7 +4,7 @@
 import { ERROR } from "../../protocol/error-codes.ts";
 import { UpdateFeatures } from "../../protocol/operator-apis.ts";
 import { OK, refused } from "../errors.ts";
-import { type Handler, serve } from "../handler.ts";
+import { type ApiHandler, serve } from "../handler.ts";
 import { asIs, forCluster } from "../rights.ts";
 
 /** As in a new cluster of Kafka 4.0, whose metadata version is called 4.0-IV3. */
@@ -28,7 +28,7 @@ export const FEATURES = {
   })),
 };
 
-export const UPDATE_FEATURES: Handler = serve(
+export const UPDATE_FEATURES: ApiHandler = serve(
   UpdateFeatures,
   forCluster("alter", asIs),
   ({ featureUpdates }) => {

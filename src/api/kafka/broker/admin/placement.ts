@@ -12,9 +12,9 @@ import {
   ListPartitionReassignments,
 } from "../../protocol/operator-apis.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/schema.ts";
-import { type Catalogue, type Cluster, currentTopics, NO_TOPICS } from "../cluster.ts";
+import { type Cluster, currentTopics, NO_TOPICS, type TopicCatalogue } from "../cluster.ts";
 import { OK, type Result, refused } from "../errors.ts";
-import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import { type ApiHandler, Disconnect, type KafkaCall, type Reply, serve } from "../handler.ts";
 import { replicasOf } from "../metadata.ts";
 import { asIs, forCluster, maySee } from "../rights.ts";
 import { serveWithTopics } from "./results.ts";
@@ -31,7 +31,7 @@ const NOT_MOVABLE = refused(
   "every member stores every partition, and the first one leads them all; for Terraform and kminion, see docs/reference/kafka-differences.md#tools-that-manage-replicas",
 );
 
-export const PLACEMENT_HANDLERS: readonly Handler[] = [
+export const PLACEMENT_HANDLERS: readonly ApiHandler[] = [
   serve(
     DescribeLogDirs,
     // Before version 3, clients take the empty list for a denial.
@@ -78,14 +78,14 @@ export const PLACEMENT_HANDLERS: readonly Handler[] = [
   serve(ListPartitionReassignments, forCluster("describe", asIs), () => OK),
 ];
 
-function exists({ topics }: Catalogue, name: string, index: number): boolean {
+function exists({ topics }: TopicCatalogue, name: string, index: number): boolean {
   return topics.get(name)?.partitions[index] !== undefined;
 }
 
 /** The sizes are those on this member's disk, for the topics that the client may see. */
 async function describeLogDirs(
   request: RequestOf<typeof DescribeLogDirs>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeLogDirs>> {
   const { service, caller } = call;
   const { slices } = service;

@@ -13,7 +13,7 @@ import {
 import { NO_UUID, type RequestOf } from "../../protocol/schema.ts";
 import { brokerIdsOf, currentCluster } from "../cluster.ts";
 import { refused } from "../errors.ts";
-import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import { type ApiHandler, Disconnect, type KafkaCall, type Reply, serve } from "../handler.ts";
 import { asIs, forCluster } from "../rights.ts";
 
 const METADATA_LOG = "__cluster_metadata";
@@ -23,7 +23,7 @@ const BY_COMMAND = refused(
   "change the members with `cairn admin add` and `cairn admin remove`",
 );
 
-export const QUORUM_HANDLERS: readonly Handler[] = [
+export const QUORUM_HANDLERS: readonly ApiHandler[] = [
   serve(DescribeQuorum, forCluster("describe", asIs), describeQuorum),
   serve(AddRaftVoter, forCluster("alter", asIs), () => BY_COMMAND),
   serve(RemoveRaftVoter, forCluster("alter", asIs), () => BY_COMMAND),
@@ -32,7 +32,7 @@ export const QUORUM_HANDLERS: readonly Handler[] = [
 
 async function describeQuorum(
   { topics }: RequestOf<typeof DescribeQuorum>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeQuorum>> {
   const cluster = await currentCluster(call);
   if (cluster instanceof Disconnect) return cluster;

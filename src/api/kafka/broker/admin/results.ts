@@ -9,12 +9,12 @@ import {
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Api, RequestOf } from "../../protocol/schema.ts";
 import { isReserved } from "../built-in-topics.ts";
-import { type Catalogue, currentTopics } from "../cluster.ts";
+import { currentTopics, type TopicCatalogue } from "../cluster.ts";
 import { type KafkaFault, OK, type Result, refused, resultOf } from "../errors.ts";
 import {
-  type Call,
+  type ApiHandler,
   Disconnect,
-  type Handler,
+  type KafkaCall,
   type Reply,
   type RightOf,
   serve,
@@ -39,8 +39,12 @@ export function serveWithTopics<Of extends Api>(
   api: Of,
   right: NoInfer<RightOf<Of>>,
   namesIn: (request: RequestOf<Of>) => Iterable<string | number>,
-  handle: (request: RequestOf<Of>, known: Catalogue, call: Call) => Reply<Of> | Promise<Reply<Of>>,
-): Handler {
+  handle: (
+    request: RequestOf<Of>,
+    known: TopicCatalogue,
+    call: KafkaCall,
+  ) => Reply<Of> | Promise<Reply<Of>>,
+): ApiHandler {
   return serve(api, right, async (request, call) => {
     const known = await currentTopics(call, namesIn(request));
     return known instanceof Disconnect ? known : handle(request, known, call);
@@ -63,14 +67,14 @@ export function refusalOfName(name: string): KafkaFault | null {
   return what === null ? null : refused(ERROR.invalidTopic, what);
 }
 
-export function topicToChange(name: string, known: Catalogue): TopicInfo | KafkaFault {
+export function topicToChange(name: string, known: TopicCatalogue): TopicInfo | KafkaFault {
   if (known.unfinished.has(name)) return resultOfChange(unfinishedTopic(name));
   return known.topics.get(name) ?? unknownTopic(name);
 }
 
 export async function changeTopic(
   change: TopicChange,
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   validateOnly = false,
 ): Promise<Result> {
   if (change.kind === "create" && isReserved(change.name)) return RESERVED;
@@ -81,7 +85,7 @@ export async function changeTopic(
 
 /** One result for each name. An item whose name is repeated is refused. */
 export async function resultsOf<Item, Name extends object>(
-  { service: { slices } }: Call,
+  { service: { slices } }: KafkaCall,
   items: Iterable<Item>,
   nameOf: (item: Item) => Name,
   act: (item: Item) => Result | Promise<Result>,

@@ -23,7 +23,7 @@ const VALUE_LENGTH_MAX = 255;
 type Native = Exclude<keyof TopicSettings, "recordBytesMax" | `kafka.${string}`>;
 
 /** A name with its value, as DescribeConfigs has it. */
-export interface Described {
+export interface DescribedConfig {
   readonly name: string;
   readonly value: string;
   readonly configType: number;
@@ -33,7 +33,7 @@ export interface Described {
 }
 
 /** The defaults that depend on the cluster, by name. */
-export type Defaults = Readonly<Record<string, Pick<Described, "value" | "configSource">>>;
+export type Defaults = Readonly<Record<string, Pick<DescribedConfig, "value" | "configSource">>>;
 
 interface Rule {
   readonly type: number;
@@ -299,7 +299,7 @@ function overrideOf(settings: TopicSettings, name: string, inherited: string): s
   return value === null || value === NEW_TOPIC_SETTINGS[native.name] ? null : String(value);
 }
 
-export function topicConfigsOf(settings: TopicSettings, defaults: Defaults): Described[] {
+export function topicConfigsOf(settings: TopicSettings, defaults: Defaults): DescribedConfig[] {
   return [...TOPIC_CONFIGS].map(([name, { type, standard, native, effect }]) => {
     const inherited = defaults[name] ?? { value: standard, configSource: SOURCE.default };
     // A topic without a limit differs from the default only if the cluster has one.

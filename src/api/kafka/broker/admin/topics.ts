@@ -13,15 +13,15 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { type Item, LazyList, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
 import { CreatePartitions, CreateTopics, DeleteTopics } from "../../protocol/topic-apis.ts";
 import {
-  type Catalogue,
   type Cluster,
   currentTopics,
   numberOfTopicId,
+  type TopicCatalogue,
   topicIdOf,
   topicsById,
 } from "../cluster.ts";
 import { type KafkaFault, type Result, refused } from "../errors.ts";
-import { type Call, Disconnect, type Handler, type Reply } from "../handler.ts";
+import { type ApiHandler, Disconnect, type KafkaCall, type Reply } from "../handler.ts";
 import { denialOfTopic, forEach, forTopicsFound } from "../rights.ts";
 import { defaultsOf } from "./broker-configs.ts";
 import {
@@ -49,7 +49,7 @@ const WRONG_ASSIGNMENT = refused(
   "expected known brokers for each new partition",
 );
 
-export const TOPIC_HANDLERS: readonly Handler[] = [
+export const TOPIC_HANDLERS: readonly ApiHandler[] = [
   serveWithTopics(
     CreateTopics,
     forEach(
@@ -92,8 +92,8 @@ const byName = ({ name }: { readonly name: string }): { name: string } => ({ nam
 
 async function createTopics(
   { topics, validateOnly }: RequestOf<typeof CreateTopics>,
-  known: Catalogue,
-  call: Call,
+  known: TopicCatalogue,
+  call: KafkaCall,
 ): Promise<Reply<typeof CreateTopics>> {
   const { cluster } = known;
   const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
@@ -177,8 +177,8 @@ function areKnown(
 
 async function createPartitions(
   { topics, validateOnly }: RequestOf<typeof CreatePartitions>,
-  known: Catalogue,
-  call: Call,
+  known: TopicCatalogue,
+  call: KafkaCall,
 ): Promise<Reply<typeof CreatePartitions>> {
   const grow = async ({ name, count, assignments }: (typeof topics)[number]): Promise<Result> => {
     const topic = topicToChange(name, known);
@@ -203,8 +203,8 @@ async function createPartitions(
 
 async function deleteTopics(
   { topics, topicNames }: RequestOf<typeof DeleteTopics>,
-  known: Catalogue,
-  call: Call,
+  known: TopicCatalogue,
+  call: KafkaCall,
 ): Promise<Reply<typeof DeleteTopics>> {
   const asked = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))];
   const byId = await topicsById(call, known);

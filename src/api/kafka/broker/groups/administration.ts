@@ -4,14 +4,14 @@
 import { type Fault, isFault } from "../../../../core/base/faults.ts";
 import { decodeTopicLists, encodeTopicLists } from "../../../../core/entries/consumer-protocol.ts";
 import { CONSUMER_TYPE } from "../../../../core/entries/groups.ts";
-import type { GroupDescription } from "../../../../core/groups/group-requests.ts";
+import type { DescribedGroup } from "../../../../core/groups/group-requests.ts";
 import type { GroupInfo } from "../../../../core/ports/client-requests.ts";
 import { groupNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteGroups, DescribeGroups, ListGroups } from "../../protocol/group-apis.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import { type Result, resultOf } from "../errors.ts";
-import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import { type ApiHandler, type KafkaCall, type Reply, serve } from "../handler.ts";
 import {
   allows,
   authorizedOperations,
@@ -32,7 +32,7 @@ import {
   storedNameOf,
 } from "./coordinator.ts";
 
-export const GROUP_ADMIN_HANDLERS: readonly Handler[] = [
+export const GROUP_ADMIN_HANDLERS: readonly ApiHandler[] = [
   serve(DescribeGroups, forEach(["groups", "groups"], denialOfNamed, refusalOfNamed), describe),
   serve(
     ListGroups,
@@ -59,13 +59,13 @@ const STATES = { stable: "Stable", moving: "PreparingRebalance", assigning: "Com
 const NOT_FOUND_SINCE = 6;
 const SERVER_ASSIGNED = { type: CONSUMER_TYPE, name: "cairn" };
 
-export function groupOperations(groupId: string, call: Call): number {
+export function groupOperations(groupId: string, call: KafkaCall): number {
   return authorizedOperations(call, "group", (operation) =>
     groupNeed(storedNameOf(groupId), operation),
   );
 }
 
-export function denialOfNamed(groupId: string, call: Call): Denial {
+export function denialOfNamed(groupId: string, call: KafkaCall): Denial {
   return ofDescribed({ groupId }, call);
 }
 
@@ -75,7 +75,7 @@ export function refusalOfNamed(groupId: string, denied: Result): { groupId: stri
 
 async function describe(
   request: RequestOf<typeof DescribeGroups>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeGroups>> {
   const elsewhere = await refusalHere(call);
   const { slices } = call.service;
@@ -102,8 +102,8 @@ async function describe(
 
 function descriptionOf(
   stored: GroupInfo | undefined,
-  live: GroupDescription | undefined,
-  call: Call,
+  live: DescribedGroup | undefined,
+  call: KafkaCall,
 ): Described {
   if (live === undefined)
     return { groupState: stored ? "Empty" : "Dead", protocolType: stored?.type };
@@ -149,7 +149,7 @@ function bytesOf(member: GroupInfo["members"][number] | undefined): {
 
 async function list(
   { statesFilter, typesFilter }: RequestOf<typeof ListGroups>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<ResponseOf<typeof ListGroups> | Fault> {
   const [hasState, hasType] = [
     await matchAny(statesFilter, call),
@@ -171,7 +171,7 @@ async function list(
 }
 
 /** A group has the type "consumer" while one of its members uses that protocol. */
-export function standingOf(live: GroupDescription | undefined): {
+export function standingOf(live: DescribedGroup | undefined): {
   groupType: string;
   groupState: string;
 } {
@@ -180,7 +180,10 @@ export function standingOf(live: GroupDescription | undefined): {
   return { groupType: "consumer", groupState: live.state === "stable" ? "Stable" : "Reconciling" };
 }
 
-async function matchAny(names: readonly string[], call: Call): Promise<(name: string) => boolean> {
+async function matchAny(
+  names: readonly string[],
+  call: KafkaCall,
+): Promise<(name: string) => boolean> {
   const wanted = await call.service.slices.unique(
     names.values().map((name) => name.trim().toLowerCase()),
   );
@@ -189,7 +192,7 @@ async function matchAny(names: readonly string[], call: Call): Promise<(name: st
 
 async function deleteGroups(
   { groupsNames }: RequestOf<typeof DeleteGroups>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DeleteGroups>> {
   const { slices } = call.service;
   const results = await slices.mapInOrder(await slices.unique(groupsNames), async (groupId) => {

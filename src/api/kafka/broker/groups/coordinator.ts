@@ -7,7 +7,7 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { FindCoordinator } from "../../protocol/group-apis.ts";
 import { currentCluster } from "../cluster.ts";
 import { errorOf, OK, type Result, refused } from "../errors.ts";
-import { type Call, Disconnect, type Handler, serve } from "../handler.ts";
+import { type ApiHandler, Disconnect, type KafkaCall, serve } from "../handler.ts";
 import {
   byVersion,
   type Denial,
@@ -34,12 +34,12 @@ export function groupIdOf(storedName: string): string {
 }
 
 /** The denial of a request that may also be about the group with the empty name. */
-export function ofAnyGroup({ groupId }: { readonly groupId: string }, call: Call): Denial {
+export function ofAnyGroup({ groupId }: { readonly groupId: string }, call: KafkaCall): Denial {
   return denialOfGroup(call, storedNameOf(groupId));
 }
 
 /** Checks the right for a request that only describes the group. */
-export function ofDescribed({ groupId }: { readonly groupId: string }, call: Call): Denial {
+export function ofDescribed({ groupId }: { readonly groupId: string }, call: KafkaCall): Denial {
   return denialOfGroup(call, storedNameOf(groupId), "describe");
 }
 
@@ -57,7 +57,7 @@ export function isRetried(errorCode: number): boolean {
  * has any. During an election all lists would be empty. Clients then retry after only one code.
  */
 export async function listAtLeader<Response>(
-  call: Call,
+  call: KafkaCall,
   list: () => Promise<Response | Fault>,
 ): Promise<Response | { errorCode: number }> {
   const notYet = { errorCode: ERROR.coordinatorLoadInProgress };
@@ -69,7 +69,7 @@ export async function listAtLeader<Response>(
 }
 
 /** Null if this member leads. A new leader first waits until it knows its groups. */
-export function refusalHere({ service, caller }: Call): Promise<Fault | null> {
+export function refusalHere({ service, caller }: KafkaCall): Promise<Fault | null> {
   return service.groups.confirmLeader(caller);
 }
 
@@ -79,7 +79,7 @@ export function refusalHere({ service, caller }: Call): Promise<Fault | null> {
  * all if that is null.
  */
 export function readGroups(
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   which: string | { readonly from: string },
   offsetsIn: readonly string[] | null = [],
 ): Promise<GroupPage | Fault> {
@@ -90,7 +90,7 @@ export function readGroups(
 
 /** Asks the node for its transactions. */
 export async function readTransactions(
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
   which: {
     readonly ids: readonly string[] | null;
     readonly isOpen?: boolean;
@@ -108,7 +108,7 @@ export const NO_COORDINATOR: typeof NOBODY & Result = {
   ...refused(ERROR.coordinatorNotAvailable, "no member leads"),
 };
 
-function denialOfKey(call: Call, keyType: number, key: string): Denial {
+function denialOfKey(call: KafkaCall, keyType: number, key: string): Denial {
   if (keyType === TRANSACTION) return denialOfTransaction(call, key, "describe");
   if (keyType !== GROUP) return refused(ERROR.invalidRequest, "the key type is unknown");
   // The next request of the client learns of an invalid name.
@@ -116,7 +116,7 @@ function denialOfKey(call: Call, keyType: number, key: string): Denial {
   return denied?.errorCode === ERROR.invalidGroupId ? null : denied;
 }
 
-export const FIND_COORDINATOR: Handler = serve(
+export const FIND_COORDINATOR: ApiHandler = serve(
   FindCoordinator,
   byVersion(
     forRequest(

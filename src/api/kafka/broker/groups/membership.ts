@@ -12,7 +12,7 @@ import { NO_TIMEOUT } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Heartbeat, JoinGroup, LeaveGroup, SyncGroup } from "../../protocol/group-apis.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/schema.ts";
-import { type Call, type Handler, serve } from "../handler.ts";
+import { type ApiHandler, type KafkaCall, serve } from "../handler.ts";
 import { asIs, forRequest, ofGroup } from "../rights.ts";
 import { codeOf, isRetried, refusalHere } from "./coordinator.ts";
 
@@ -21,7 +21,7 @@ const PROTOCOLS_MAX = 32;
 /** Characters of the client's name that begin a member's id, and that descriptions show. */
 const NAME_LENGTH_MAX = 200;
 
-export const MEMBERSHIP_HANDLERS: readonly Handler[] = [
+export const MEMBERSHIP_HANDLERS: readonly ApiHandler[] = [
   serve(
     JoinGroup,
     forRequest(ofGroup, (request, { errorCode }, call) =>
@@ -39,7 +39,7 @@ export const MEMBERSHIP_HANDLERS: readonly Handler[] = [
 type AnswerOf<Kind> = Extract<GroupAnswer, { kind: Kind }>;
 
 /** Asks the group. The group ends each wait by its own timeouts. */
-async function ask<Kind>(call: Call, request: GroupRequest): Promise<AnswerOf<Kind> | Fault> {
+async function ask<Kind>(call: KafkaCall, request: GroupRequest): Promise<AnswerOf<Kind> | Fault> {
   const refused = await refusalHere(call);
   if (refused !== null) return refused;
   const answer = await call.service.node.ask(
@@ -60,13 +60,17 @@ function senderOf(
   };
 }
 
-function notJoined(errorCode: number, memberId: string, call: Call): ResponseOf<typeof JoinGroup> {
+function notJoined(
+  errorCode: number,
+  memberId: string,
+  call: KafkaCall,
+): ResponseOf<typeof JoinGroup> {
   return { errorCode, memberId, protocolName: call.version >= 7 ? null : "" };
 }
 
 async function join(
   request: RequestOf<typeof JoinGroup>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<ResponseOf<typeof JoinGroup>> {
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocolType, protocols } = request;
   const errorCode = refusalOfTerms(request);
@@ -114,7 +118,7 @@ function refusalOfTerms({
 }
 
 /** As in Kafka, the name and a UUID. Some clients recognise a static member by that prefix. */
-export function drawMemberId(name: string, call: Call): string {
+export function drawMemberId(name: string, call: KafkaCall): string {
   const hex = Array.from({ length: 4 }, () => call.random().toString(16).padStart(8, "0")).join("");
   return `${printable(name)}-${hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")}`;
 }
@@ -125,7 +129,7 @@ export function printable(name: string): string {
 
 async function sync(
   request: RequestOf<typeof SyncGroup>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<ResponseOf<typeof SyncGroup>> {
   const { generationId: generation, protocolType, protocolName } = request;
   if (call.version >= 5 && (protocolType === null || protocolName === null))
@@ -146,7 +150,10 @@ async function sync(
 }
 
 /** Resolves with the error code. */
-export async function heartbeat(request: RequestOf<typeof Heartbeat>, call: Call): Promise<number> {
+export async function heartbeat(
+  request: RequestOf<typeof Heartbeat>,
+  call: KafkaCall,
+): Promise<number> {
   const answer = await ask<"alive">(call, {
     kind: "classic-heartbeat",
     ...senderOf(request),
@@ -157,7 +164,7 @@ export async function heartbeat(request: RequestOf<typeof Heartbeat>, call: Call
 
 async function leave(
   request: RequestOf<typeof LeaveGroup>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<ResponseOf<typeof LeaveGroup>> {
   const { groupId, memberId } = request;
   const errorCode = codeOf(await refusalHere(call));

@@ -14,7 +14,7 @@ import type { Packing } from "../../../../core/ports/packing.ts";
 import type { LogService } from "../../../service/log-service.ts";
 
 /** What a check has found. It has no bytes, so it is cheap to pass between threads. */
-export type Verdict = Omit<CheckedKafkaBatch, "body"> | KafkaBatchFault;
+export type BatchVerdict = Omit<CheckedKafkaBatch, "body"> | KafkaBatchFault;
 
 /** The batches that are checked already, by their bytes in the request. */
 export type CheckedBatches = ReadonlyMap<Uint8Array, CheckedKafkaBatch | KafkaBatchFault>;
@@ -31,7 +31,7 @@ export interface CheckThreads {
   /** Less is decompressed at once, because the way to a thread would cost as much. */
   readonly bytesMin: number;
   /** Runs `checkBatches`, and calls `done` later. Jobs may end in any order. */
-  check(job: CheckJob, done: (verdicts: readonly Verdict[]) => void): void;
+  check(job: CheckJob, done: (verdicts: readonly BatchVerdict[]) => void): void;
 }
 
 interface Context {
@@ -53,13 +53,17 @@ const USUAL_RATIO_MAX = 32;
 const WAITING_MAX = 8;
 
 /** A refused batch may have been decompressed up to the limit, but a short one cannot reach that. */
-export function unpackedBytesOf(verdict: Verdict, batch: Uint8Array, bytesMax: number): number {
+export function unpackedBytesOf(
+  verdict: BatchVerdict,
+  batch: Uint8Array,
+  bytesMax: number,
+): number {
   return isFault(verdict) ? Math.min(bytesMax, RATIO_MAX * batch.length) : verdict.rawLength;
 }
 
 /** The verdicts of the first batches, or of all. */
-export function checkBatches(job: CheckJob, packing: Packing): Verdict[] {
-  const verdicts: Verdict[] = [];
+export function checkBatches(job: CheckJob, packing: Packing): BatchVerdict[] {
+  const verdicts: BatchVerdict[] = [];
   let totalBytes = 0;
   for (const batch of job.batches) {
     if (totalBytes > job.totalBytesMax) break;
@@ -165,7 +169,7 @@ export class BatchChecks {
   };
 }
 
-function byBatch({ batches }: CheckJob, verdicts: readonly Verdict[]): CheckedBatches {
+function byBatch({ batches }: CheckJob, verdicts: readonly BatchVerdict[]): CheckedBatches {
   return new Map(
     verdicts.map((verdict, nth) => {
       const batch = batches[nth] as Uint8Array;

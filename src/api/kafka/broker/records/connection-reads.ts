@@ -37,7 +37,7 @@ interface Context {
   readonly clock: Pick<Clock, "now">;
 }
 
-export interface Plan {
+export interface ReadAheadPlan {
   readonly parts: readonly FetchPart[];
   readonly bytesMax: number;
 }
@@ -59,7 +59,7 @@ export class ConnectionReads {
   /** The wait that the node keeps. It tells changed parts by their identity and place. */
   #waitId: RequestId | null = null;
   #waitParts: readonly FetchPart[] = [];
-  #plan: Plan | null = null;
+  #plan: ReadAheadPlan | null = null;
   #ahead: { readonly early: Promise<ReadEarly[]>; chargedBytes: number } | null = null;
 
   constructor(context: Context, room: ReadRoom) {
@@ -79,7 +79,7 @@ export class ConnectionReads {
   }
 
   /** The Fetch has its response. `next` is what the consumer has not got yet. */
-  end(next: () => Plan | null): void {
+  end(next: () => ReadAheadPlan | null): void {
     this.#keptUntil = after(this.#context.clock.now(), KEPT);
     if (this.#isClosed) this.close();
     else if (this.#isPrompt) this.#plan = next();
@@ -111,7 +111,7 @@ export class ConnectionReads {
 
   async wait(
     caller: Caller,
-    { parts, bytesMax }: Plan,
+    { parts, bytesMax }: ReadAheadPlan,
   ): Promise<AnswerTo<"fetch-partitions"> | Fault> {
     const { node } = this.#context.service;
     const last = this.#waitId;
@@ -162,7 +162,7 @@ function memoryOf(early: readonly ReadEarly[]): number {
 
 /** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's space. */
 function earlyOf(
-  { parts, bytesMax }: Plan,
+  { parts, bytesMax }: ReadAheadPlan,
   answer: AnswerTo<"fetch-partitions"> | Fault,
 ): ReadEarly[] {
   if (isFault(answer)) return [];

@@ -8,9 +8,9 @@ import { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
 import { refused } from "../errors.ts";
 import {
-  type Call,
+  type ApiHandler,
   Disconnect,
-  type Handler,
+  type KafkaCall,
   type Reply,
   type RightOf,
   serve,
@@ -35,7 +35,7 @@ const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
 async function fetchRecords(
   request: RequestOf<typeof Fetch>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof Fetch>> {
   const { slices } = call.service;
   const all: Reading[] = [];
@@ -145,7 +145,7 @@ const withNames: RightOf<typeof Fetch> = async (request, call, handle) => {
   return handle({ ...request, topics }, call);
 };
 
-export const FETCH_HANDLERS: readonly Handler[] = [
+export const FETCH_HANDLERS: readonly ApiHandler[] = [
   serve(
     Fetch,
     both(

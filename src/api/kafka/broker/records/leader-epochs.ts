@@ -12,14 +12,14 @@ import type { Offset } from "../../../../core/base/ids.ts";
 import { type Entry, spanOf } from "../../../../core/entries/entry.ts";
 import { firstTermOf } from "../../../../core/entries/founding.ts";
 import type { PartitionInfo, TopicPlace } from "../../../../core/entries/topics.ts";
-import type { Call } from "../handler.ts";
+import type { KafkaCall } from "../handler.ts";
 
 /**
  * The offset of the first record of a later epoch, or else the end of the partition. For an epoch
  * of the present cluster it is always the end: that is as safe, and an election causes no reads.
  */
 export async function endOfEpoch(
-  { service, caller }: Pick<Call, "service" | "caller">,
+  { service, caller }: Pick<KafkaCall, "service" | "caller">,
   topic: TopicPlace,
   { id: partition, startOffset, endOffset }: PartitionInfo,
   epoch: number,

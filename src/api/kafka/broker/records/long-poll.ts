@@ -22,12 +22,12 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import type { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
 import { errorOf, refused } from "../errors.ts";
-import type { Call } from "../handler.ts";
+import type { KafkaCall } from "../handler.ts";
 import { denialOfTopic } from "../rights.ts";
-import type { Plan, ReadEarly } from "./connection-reads.ts";
+import type { ReadAheadPlan, ReadEarly } from "./connection-reads.ts";
 import { FetchedBatches } from "./fetched-batches.ts";
 import { NOT_LEADER } from "./partitions.ts";
-import type { Route } from "./read-routes.ts";
+import type { ReadRoute } from "./read-routes.ts";
 import { hasUnread, isOffloaded, NOT_LOCATED, type Reading } from "./reading.ts";
 import { nameOf } from "./topic-names.ts";
 
@@ -43,8 +43,8 @@ const PARTIAL_WAIT_MS_MAX = 500;
 
 export class LongPoll {
   readonly #request: RequestOf<typeof Fetch>;
-  readonly #call: Call;
-  readonly #route: Route;
+  readonly #call: KafkaCall;
+  readonly #route: ReadRoute;
   readonly #slices: Slices;
   readonly #readings: readonly Reading[];
   readonly #taken: FetchedBatches;
@@ -55,8 +55,8 @@ export class LongPoll {
 
   constructor(
     request: RequestOf<typeof Fetch>,
-    call: Call,
-    route: Route,
+    call: KafkaCall,
+    route: ReadRoute,
     readings: readonly Reading[],
   ) {
     this.#request = request;
@@ -139,7 +139,7 @@ export class LongPoll {
   }
 
   /** What a consumer that is behind will ask for next. Clients put served partitions last. */
-  #plan(): Plan | null {
+  #plan(): ReadAheadPlan | null {
     const isLarge =
       this.#taken.count >= MANY_BATCHES ||
       2 * this.#taken.bytes >= this.#taken.bytesMax ||

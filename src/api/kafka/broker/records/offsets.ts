@@ -9,7 +9,7 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
 import { errorOf, type KafkaFault } from "../errors.ts";
-import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import { type ApiHandler, type KafkaCall, type Reply, serve } from "../handler.ts";
 import { denialOfTopic, failedTopic, forEach } from "../rights.ts";
 import { endOfEpoch } from "./leader-epochs.ts";
 import {
@@ -40,7 +40,7 @@ const SEARCHES_AT_ONCE = 16;
  * they run side by side. The others take CPU, and run one after the other.
  */
 async function searchAll<Topic extends { readonly partitions: readonly unknown[] }, Result>(
-  { service: { slices } }: Call,
+  { service: { slices } }: KafkaCall,
   topics: readonly Topic[],
   isRemote: (asked: Topic["partitions"][number], topic: Topic) => boolean,
   search: (asked: Topic["partitions"][number], topic: Topic) => Promise<Result>,
@@ -74,13 +74,13 @@ function hasObjects(found: FoundPartition | KafkaFault): boolean {
   return !isFault(found) && found.offloaded !== undefined;
 }
 
-async function currentFinder(call: Call): Promise<PartitionFinder> {
+async function currentFinder(call: KafkaCall): Promise<PartitionFinder> {
   return (await isCurrentLeader(call)) ? partitionFinder(call) : () => NOT_LEADER;
 }
 
 async function listOffsets(
   request: RequestOf<typeof ListOffsets>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof ListOffsets>> {
   const find = await currentFinder(call);
   const term = call.service.status()?.term ?? NO_EPOCH;
@@ -120,7 +120,7 @@ async function offsetAt(
   place: TopicPlace,
   found: FoundPartition,
   term: number,
-  call: Call,
+  call: KafkaCall,
   isStable: boolean,
 ) {
   if (time < EARLIEST && call.version < (SINCE.get(time) ?? Infinity))
@@ -140,7 +140,7 @@ async function offsetAt(
 
 async function offsetForLeaderEpoch(
   request: RequestOf<typeof OffsetForLeaderEpoch>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof OffsetForLeaderEpoch>> {
   const find = await currentFinder(call);
   const term = call.service.status()?.term ?? NO_EPOCH;
@@ -167,7 +167,7 @@ async function offsetForLeaderEpoch(
 
 async function deleteRecords(
   request: RequestOf<typeof DeleteRecords>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DeleteRecords>> {
   const { service, caller } = call;
   const find = await currentFinder(call);
@@ -195,7 +195,7 @@ async function deleteRecords(
   return { topics };
 }
 
-export const OFFSET_HANDLERS: readonly Handler[] = [
+export const OFFSET_HANDLERS: readonly ApiHandler[] = [
   serve(
     ListOffsets,
     forEach(

@@ -5,7 +5,7 @@ import type { TopicPlace } from "../../../../core/entries/topics.ts";
 import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { errorOf, type KafkaFault, refused } from "../errors.ts";
-import type { Call } from "../handler.ts";
+import type { KafkaCall } from "../handler.ts";
 
 /** The isolation level of consumers that stop at the stable offset. */
 export const READ_COMMITTED = 1;
@@ -19,7 +19,7 @@ export type PartitionFinder = (
 ) => FoundPartition | KafkaFault;
 
 export function partitionFinder(
-  { service }: Call,
+  { service }: KafkaCall,
   role: "leader" | "any" = "leader",
 ): PartitionFinder {
   return (place, leaderEpoch) => {
@@ -34,6 +34,6 @@ export function partitionFinder(
 }
 
 /** Whether this member leads and knows of all commits. A new or a deposed leader does not. */
-export async function isCurrentLeader({ service, caller }: Call): Promise<boolean> {
+export async function isCurrentLeader({ service, caller }: KafkaCall): Promise<boolean> {
   return !isFault(await service.node.ask(caller, { kind: "check-tail" }));
 }

@@ -5,14 +5,14 @@ import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
 import { type KafkaFault, type Result, refused } from "../errors.ts";
-import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
+import { type ApiHandler, Disconnect, type KafkaCall, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
 import type { CheckedBatches } from "./batch-checks.ts";
 import { type PartitionResult, ProducedBatches } from "./produced-batches.ts";
 
 function checkAndProduce(
   request: RequestOf<typeof Produce>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof Produce>> {
   const batches: (Uint8Array | null)[] = [];
   for (const { partitionData } of request.topicData)
@@ -22,7 +22,7 @@ function checkAndProduce(
 
 async function produce(
   { transactionalId, acks, topicData }: RequestOf<typeof Produce>,
-  call: Call,
+  call: KafkaCall,
   checked: CheckedBatches,
 ): Promise<Reply<typeof Produce>> {
   const isSingle = topicData.length === 1 && topicData[0]?.partitionData.length === 1;
@@ -71,7 +71,7 @@ function refusalOfTopic(
   };
 }
 
-export const PRODUCE_HANDLERS: readonly Handler[] = [
+export const PRODUCE_HANDLERS: readonly ApiHandler[] = [
   serve(
     Produce,
     both(

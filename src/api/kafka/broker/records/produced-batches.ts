@@ -27,7 +27,7 @@ import type { Appended } from "../../../service/in-flight.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type KafkaFault, refused, resultOf } from "../errors.ts";
 import { fillsRoomyFrame } from "../frames.ts";
-import type { Call } from "../handler.ts";
+import type { KafkaCall } from "../handler.ts";
 import { type CheckedBatches, UNPACKED_BATCHES_MAX, unpackedBytesOf } from "./batch-checks.ts";
 import {
   areTimely,
@@ -84,7 +84,7 @@ interface ProducedBatch {
 
 /** The batches of one request. The node gets them together, so they share an fsync. */
 export class ProducedBatches implements BatchFormat<ProducedBatch, KafkaFault> {
-  readonly #call: Call;
+  readonly #call: KafkaCall;
   readonly #checked: CheckedBatches;
   /** Whether the request has only one batch. No other byte of it is needed then. */
   readonly #isSingle: boolean;
@@ -98,7 +98,7 @@ export class ProducedBatches implements BatchFormat<ProducedBatch, KafkaFault> {
   #open = 0;
   #resolve: (() => void) | null = null;
 
-  constructor(call: Call, id: string | null, checked: CheckedBatches, isSingle: boolean) {
+  constructor(call: KafkaCall, id: string | null, checked: CheckedBatches, isSingle: boolean) {
     if (id !== null) this.#transaction = { id, isImplicit: call.version >= IMPLICIT_SINCE };
     this.#call = call;
     this.#checked = checked;

@@ -10,7 +10,7 @@ import type { NodeStatus } from "../../../../core/ports/client-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { followersOfFranz, noteFollowers } from "../client-kinds.ts";
 import { brokerIdsOf, clusterOf } from "../cluster.ts";
-import type { Call } from "../handler.ts";
+import type { KafkaCall } from "../handler.ts";
 import { addressOn } from "../listener.ts";
 import {
   isCurrentLeader,
@@ -36,7 +36,7 @@ const TOLD_BY_FOLLOWERS: readonly number[] = [
 export type Redirect = number | "unknown";
 
 /** How this member treats one Fetch. */
-export interface Route {
+export interface ReadRoute {
   readonly waitMsMax: number;
   /** For the partitions as they are now. */
   finder(): PartitionFinder;
@@ -48,7 +48,7 @@ export interface Route {
   afterError?(errorCode: number): Redirect | null;
 }
 
-export function leaderRoute(call: Call): Route {
+export function leaderRoute(call: KafkaCall): ReadRoute {
   return {
     waitMsMax: Number.POSITIVE_INFINITY,
     finder: () => partitionFinder(call),
@@ -56,13 +56,13 @@ export function leaderRoute(call: Call): Route {
   };
 }
 
-export async function rackRoute(call: Call, rack: string): Promise<Route> {
+export async function rackRoute(call: KafkaCall, rack: string): Promise<ReadRoute> {
   const status = call.service.status();
   if (status === null) return leaderRoute(call);
   return status.role === "leader" ? sendingRoute(call, status, rack) : followerRoute(call, status);
 }
 
-function sendingRoute(call: Call, status: NodeStatus, rack: string): Route {
+function sendingRoute(call: KafkaCall, status: NodeStatus, rack: string): ReadRoute {
   const followers = followersIn(rack, status, call);
   if (followers.length > 0) noteFollowers(call, followers);
   else if (followersOfFranz(call).length > 0) {
@@ -82,7 +82,7 @@ function sendingRoute(call: Call, status: NodeStatus, rack: string): Route {
   };
 }
 
-async function followerRoute(call: Call, status: NodeStatus): Promise<Route> {
+async function followerRoute(call: KafkaCall, status: NodeStatus): Promise<ReadRoute> {
   const { clock, rackReads } = call;
   const now = clock.now();
   // A consumer that has just come may know of a topic that has replaced one of the same name.
@@ -110,20 +110,20 @@ async function followerRoute(call: Call, status: NodeStatus): Promise<Route> {
  * After an error, kafkajs would ask the same follower for minutes, so a redirect replaces it. A former
  * leader is named only once, because two members that are cut off might name each other.
  */
-function wayBack(call: Call): number | null {
+function wayBack(call: KafkaCall): number | null {
   const { lastLeader } = call.rackReads;
   call.rackReads.lastLeader = null;
   return leaderIn(call.service.status(), call) ?? lastLeader;
 }
 
 /** The broker id of the leader, if that is another member. */
-function leaderIn(status: NodeStatus | null, { listener }: Call): number | null {
+function leaderIn(status: NodeStatus | null, { listener }: KafkaCall): number | null {
   if (status === null || status.leader === status.name) return null;
   return clusterOf(status, listener).leader?.nodeId ?? null;
 }
 
 /** The broker ids of the members in this rack that keep up with the leader and the client can reach. */
-function followersIn(wanted: string, status: NodeStatus, { listener }: Call): number[] {
+function followersIn(wanted: string, status: NodeStatus, { listener }: KafkaCall): number[] {
   const { members, lastIndex, commitIndex } = status;
   const followers = members.filter(
     ({ rack, isUp, isSilent, replication, lag, kafkaAddress }) =>

@@ -21,18 +21,18 @@ import type { RepeatCheck } from "../../../service/appends/repeated-batches.ts";
 import type { Appended } from "../../../service/in-flight.ts";
 import type { AppendConditions } from "../../../service/node-requests.ts";
 import { mayBeKafkajs } from "../client-kinds.ts";
-import type { Call } from "../handler.ts";
+import type { KafkaCall } from "../handler.ts";
 import { isOrdinaryProducer, substituteIdOf } from "../producer-ids.ts";
 
 export type BatchConditions = AppendConditions & { readonly topic: TopicPlace };
 
-export function mayReuseSequences(call: Call, { producerId }: Draft): boolean {
+export function mayReuseSequences(call: KafkaCall, { producerId }: Draft): boolean {
   return producerId !== 0 && !isOrdinaryProducer(producerId) && mayBeKafkajs(call, "Produce");
 }
 
 /** New records of a transaction are refused, because a substitute would not be a part of it. */
 export function planRepeatCheck(
-  call: Call,
+  call: KafkaCall,
   draft: Draft,
   conditions: BatchConditions,
 ): RepeatCheck {
@@ -57,7 +57,7 @@ export function planRepeatCheck(
 
 /** Appends a batch that differs from the one at `compared`. It may still repeat the substitute's last batch. */
 async function appendAsSubstitute(
-  { service: { node, limits } }: Call,
+  { service: { node, limits } }: KafkaCall,
   draft: Draft,
   conditions: BatchConditions,
   compared: Offset,

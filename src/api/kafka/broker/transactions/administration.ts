@@ -21,7 +21,7 @@ import {
   readTransactions,
   refusalHere,
 } from "../groups/coordinator.ts";
-import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import { type ApiHandler, type KafkaCall, type Reply, serve } from "../handler.ts";
 import { isCurrentLeader, NOT_LEADER, partitionFinder } from "../records/partitions.ts";
 import {
   allows,
@@ -33,7 +33,7 @@ import {
   maySee,
 } from "../rights.ts";
 
-export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
+export const TRANSACTION_ADMIN_HANDLERS: readonly ApiHandler[] = [
   serve(
     ListTransactions,
     forListed("transactionStates", ({ transactionalId = "" }, call) =>
@@ -92,7 +92,7 @@ const KAFKA_STATES = [
 
 async function listTransactions(
   { stateFilters, producerIdFilters, durationFilter }: RequestOf<typeof ListTransactions>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<ResponseOf<typeof ListTransactions> | Fault> {
   const all = await readTransactions(call, { ids: null });
   if (isFault(all)) return all;
@@ -121,7 +121,7 @@ async function listTransactions(
 
 async function describeTransactions(
   request: RequestOf<typeof DescribeTransactions>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeTransactions>> {
   const { slices } = call.service;
   const ids = [...(await slices.unique(request.transactionalIds))];
@@ -150,7 +150,7 @@ async function describeTransactions(
 
 async function describeProducers(
   request: RequestOf<typeof DescribeProducers>,
-  call: Call,
+  call: KafkaCall,
 ): Promise<Reply<typeof DescribeProducers>> {
   const find = (await isCurrentLeader(call)) ? partitionFinder(call) : () => NOT_LEADER;
   const { slices } = call.service;
@@ -185,7 +185,7 @@ async function describeProducers(
 /** By partition; null if the node cannot tell. */
 async function producersOf(
   producersIn: ReadonlySet<PartitionId>,
-  { service, caller }: Call,
+  { service, caller }: KafkaCall,
 ): Promise<Map<PartitionId, object[]> | null> {
   const answer = await service.node.ask(caller, {
     kind: "read-transactions",
@@ -212,7 +212,7 @@ async function producersOf(
  * An operator's abort. Kafka writes a marker into one partition, and the producer can still commit
  * the others. Here the whole transaction is aborted, and its producer is fenced.
  */
-async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
+async function abort(marker: Marker, call: KafkaCall): Promise<MarkerResult> {
   const { service, caller } = call;
   const answer = (errorIn: (topic: string, partition: number) => number) =>
     service.slices.run(resultOfMarker(marker, errorIn));

@@ -12,7 +12,7 @@ import { findGrowth } from "../../../state/table-bytes.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Clocks } from "../../clocks.ts";
 import type { DiskGuard, PendingHandover } from "../../disk/disk-guard.ts";
-import type { Gate, Leadership } from "../../gate.ts";
+import type { Leadership, ProposalGate } from "../../gate.ts";
 import type { Offloading } from "../../offload/offloading.ts";
 import type { AnswerOutput } from "../../output.ts";
 import type { NodeOptions } from "../../protocol.ts";
@@ -20,12 +20,12 @@ import type { Then } from "../../replica/pending.ts";
 import type { ReadPlace, Replica } from "../../replica.ts";
 import type { DeclaredTopics } from "../../settings/declared-topics.ts";
 import type { RemovalWait } from "../../settings/removal-wait.ts";
-import type { Expiry } from "../../tables/expiry.ts";
+import type { ExpiryDuty } from "../../tables/expiry.ts";
 import type { KeySpace } from "../../tables/key-space.ts";
 import type { TableMemory } from "../../tables/table-memory.ts";
 import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
-export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
+export type ClientAppend = Extract<ClientRequest, { kind: "append" }>;
 
 /** A full table evicts a few idle rows at a time, and a large commit of offsets may need several rounds. */
 const EVICTIONS_MAX = 24;
@@ -33,7 +33,7 @@ const EVICTIONS_MAX = 24;
 export interface AppendParts {
   readonly options: NodeOptions;
   readonly replica: Replica;
-  readonly gate: Gate;
+  readonly gate: ProposalGate;
   readonly clocks: Pick<Clocks, "stamp" | "mustWait" | "leadershipChangedAt">;
   readonly output: AnswerOutput;
   readonly diskGuard: Pick<
@@ -41,7 +41,7 @@ export interface AppendParts {
     "refusal" | "trimRefusal" | "admitRecords" | "releaseRecords"
   >;
   readonly handover: PendingHandover;
-  readonly expiry: Pick<Expiry, "makeRoom">;
+  readonly expiry: Pick<ExpiryDuty, "makeRoom">;
   readonly memory: Pick<TableMemory, "reserve">;
   readonly keySpace: Pick<KeySpace, "reserve">;
   readonly offloading: Pick<Offloading, "refusalFor">;
@@ -50,7 +50,7 @@ export interface AppendParts {
   readonly notLeader: () => Fault;
 }
 
-export class Admission {
+export class AppendAdmission {
   readonly #parts: AppendParts;
   readonly #answers: AppendAnswers;
 
@@ -60,7 +60,7 @@ export class Admission {
   }
 
   /** Returns the leadership to propose with. Refuses the request if this node does not lead, or its disk is full. */
-  enter({ requestId, draft }: AppendRequest): Leadership | null {
+  enter({ requestId, draft }: ClientAppend): Leadership | null {
     const { gate, diskGuard, handover, notLeader } = this.#parts;
     const leadership = gate.enter();
     const full = freesSpace(draft) ? diskGuard.trimRefusal() : diskGuard.refusal(handover);
@@ -77,7 +77,7 @@ export class Admission {
   read(
     now: Instant,
     leadership: Leadership,
-    request: AppendRequest,
+    request: ClientAppend,
     place: ReadPlace,
     then: Then<LogRead>,
   ): void {
@@ -99,7 +99,7 @@ export class Admission {
   }
 
   /** Finds the request's partition, as of the end of the log. Refuses the request if it cannot be used. */
-  findPartition(now: Instant, request: AppendRequest): FoundPartition | null {
+  findPartition(now: Instant, request: ClientAppend): FoundPartition | null {
     const { replica, declared } = this.#parts;
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
     const found = replica.state.topics.lastPartition(topic, request);
@@ -117,7 +117,7 @@ export class Admission {
   }
 
   /** Whether the state admits the draft as a new entry. A full table first evicts idle rows. */
-  isNew(now: Instant, request: AppendRequest, draft: Draft, { ordinal }: FoundPartition): boolean {
+  isNew(now: Instant, request: ClientAppend, draft: Draft, { ordinal }: FoundPartition): boolean {
     const { replica, expiry, memory, keySpace } = this.#parts;
     const { requestId } = request;
     let admission = replica.state.admit(draft, request);

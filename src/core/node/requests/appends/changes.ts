@@ -6,21 +6,21 @@ import { draftIn } from "../../../entries/control.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Leadership } from "../../gate.ts";
 import type { Then } from "../../replica/pending.ts";
-import type { Admission, AppendParts, AppendRequest } from "./admission.ts";
+import type { AppendAdmission, AppendParts, ClientAppend } from "./admission.ts";
 import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
 export class ChangeAdmission {
   readonly #parts: AppendParts;
-  readonly #admission: Admission;
+  readonly #admission: AppendAdmission;
   readonly #answers: AppendAnswers;
 
-  constructor(parts: AppendParts, admission: Admission, answers: AppendAnswers) {
+  constructor(parts: AppendParts, admission: AppendAdmission, answers: AppendAnswers) {
     this.#parts = parts;
     this.#admission = admission;
     this.#answers = answers;
   }
 
-  request(now: Instant, leadership: Leadership, request: AppendRequest): void {
+  request(now: Instant, leadership: Leadership, request: ClientAppend): void {
     const found = this.#admission.findPartition(now, request);
     if (found === null) return;
     // The format of a trim of partition 0 has no first kept entry.
@@ -35,12 +35,7 @@ export class ChangeAdmission {
     });
   }
 
-  #admit(
-    now: Instant,
-    leadership: Leadership,
-    request: AppendRequest,
-    found: FoundPartition,
-  ): void {
+  #admit(now: Instant, leadership: Leadership, request: ClientAppend, found: FoundPartition): void {
     const { id, localStart, endOffset, keptFrom } = found;
     const stamped = this.#admission.stamped(now, request.draft);
     const discards = stamped.kind === "trim" && this.#parts.replica.state.topics.offload.isIn(id);
@@ -60,7 +55,7 @@ export class ChangeAdmission {
   #findKept(
     now: Instant,
     leadership: Leadership,
-    request: AppendRequest,
+    request: ClientAppend,
     { id: partition, localStart: startOffset, endOffset, keptFrom: since }: FoundPartition,
     then: Then<LogIndex>,
   ): void {

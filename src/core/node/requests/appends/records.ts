@@ -8,7 +8,7 @@ import { DEFAULT_PLACE } from "../../../ports/client-requests.ts";
 import { IdleRows } from "../../../state/idle-rows.ts";
 import type { PlacedBatch } from "../../../state/state.ts";
 import type { Leadership } from "../../gate.ts";
-import type { Admission, AppendParts, AppendRequest } from "./admission.ts";
+import type { AppendAdmission, AppendParts, ClientAppend } from "./admission.ts";
 import type { AppendAnswers } from "./answers.ts";
 
 /** Kafka's clients give up on a request after 30 s, and then retry it. */
@@ -21,16 +21,16 @@ const EARLIER_BATCHES: Fault = {
 
 export class RecordAdmission {
   readonly #parts: AppendParts;
-  readonly #admission: Admission;
+  readonly #admission: AppendAdmission;
   readonly #answers: AppendAnswers;
 
-  constructor(parts: AppendParts, admission: Admission, answers: AppendAnswers) {
+  constructor(parts: AppendParts, admission: AppendAdmission, answers: AppendAnswers) {
     this.#parts = parts;
     this.#admission = admission;
     this.#answers = answers;
   }
 
-  request(now: Instant, leadership: Leadership, request: AppendRequest): void {
+  request(now: Instant, leadership: Leadership, request: ClientAppend): void {
     const { draft, topic = DEFAULT_PLACE } = request;
     if (topic.partition !== null || draft.producerId === 0) {
       this.#admit(now, leadership, request);
@@ -43,7 +43,7 @@ export class RecordAdmission {
     this.#place(now, leadership, request, originals, found.ordinal);
   }
 
-  #admit(now: Instant, leadership: Leadership, request: AppendRequest): void {
+  #admit(now: Instant, leadership: Leadership, request: ClientAppend): void {
     const { offloading, diskGuard, handover } = this.#parts;
     const { requestId } = request;
     const stamped = this.#admission.stamped(now, request.draft);
@@ -71,7 +71,7 @@ export class RecordAdmission {
   #place(
     now: Instant,
     leadership: Leadership,
-    request: AppendRequest,
+    request: ClientAppend,
     [candidate, ...others]: readonly PlacedBatch[],
     ordinal: number,
   ): void {
@@ -98,11 +98,7 @@ export class RecordAdmission {
    * wait at the old leader. If this one were stored, the retry of that batch would be refused for good.
    * A batch of a transaction is not delayed, because the transaction would time out, and can be aborted.
    */
-  #mayHaveOvertaken(
-    now: Instant,
-    { mayResume, transaction }: AppendRequest,
-    draft: Draft,
-  ): boolean {
+  #mayHaveOvertaken(now: Instant, { mayResume, transaction }: ClientAppend, draft: Draft): boolean {
     if (mayResume !== true || transaction !== undefined || draft.sequence === 0) return false;
     const { options, clocks, replica } = this.#parts;
     const { resumeDelayMs = RESUME_DELAY_MS } = options;
@@ -117,7 +113,7 @@ export class RecordAdmission {
    * Answers an append whose idempotency key is in the log and has not expired. Returns false
    * for any other.
    */
-  maybeTakeRepeat(now: Instant, request: AppendRequest): boolean {
+  maybeTakeRepeat(now: Instant, request: ClientAppend): boolean {
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
     const { gate, replica } = this.#parts;
     if (draft.idempotency === undefined || gate.enter() === null) return false;
@@ -140,7 +136,7 @@ export class RecordAdmission {
    * Answers the retry of a batch that is in the log, which needs no timestamp and so no clocks. If it were
    * held, a loss of leadership would refuse it as "not stored", although its original may still commit.
    */
-  maybeTakeRetry(request: AppendRequest): boolean {
+  maybeTakeRetry(request: ClientAppend): boolean {
     const { requestId, draft, topic = DEFAULT_PLACE } = request;
     if (draft.kind !== "records" || draft.producerId === 0 || topic.partition === null)
       return false;
