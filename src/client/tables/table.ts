@@ -8,7 +8,7 @@ import type { LogRecord } from "../reads/reader.ts";
 import type { RecordCodecs } from "../record-codecs.ts";
 import { errorText } from "../workers/error-texts.ts";
 import type { PartitionRange } from "./read-progress.ts";
-import type { Row, RowListener } from "./rows.ts";
+import type { LatestValue, RowListener } from "./rows.ts";
 import { TableCopies, type TablePorts } from "./table-copies.ts";
 
 /** The options of `client.table`. */
@@ -22,9 +22,6 @@ export interface TableOptions {
   /** Aborting it while the table loads makes the call reject with "cancelled". Later it has no effect. */
   readonly signal?: AbortSignal;
 }
-
-/** Where records were appended. REST names each record's place, and so gives no `count`. */
-type AppendedPlace = Pick<PartitionAppend, "partition" | "offset"> & { readonly count?: number };
 
 /** A change of one key of a table. */
 export interface TableChange<Value, Key = string> {
@@ -129,7 +126,10 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
    * table.close();
    * ```
    */
-  async waitFor(appended?: readonly AppendedPlace[], options: CallOptions = {}): Promise<void> {
+  async waitFor(
+    appended?: readonly (PartitionAppend | { partition: number; offset: number })[],
+    options: CallOptions = {},
+  ): Promise<void> {
     const { signal } = callOptions("waitFor", options);
     const ranges = appended === undefined ? null : toRanges(appended);
     await this.#copies.waitFor(ranges, signal);
@@ -180,12 +180,13 @@ export async function loadTable<Value, Key>(
 }
 
 /** Throws if the value is invalid, because undefined would say that its key does not exist. */
-function readValue({ value, error }: Row): unknown {
+function readValue({ value, error }: LatestValue): unknown {
   if (error !== undefined) throw error;
   return value;
 }
 
-function toRanges(appended: readonly AppendedPlace[]): PartitionRange[] {
+/** REST names each record's place, and so gives no `count`. */
+function toRanges(appended: readonly Partial<PartitionAppend>[]): PartitionRange[] {
   if (!Array.isArray(appended)) throw wrong("waitFor", "the result of an append", appended);
   return appended.map((each) => {
     const from = count("waitFor: offset", each?.offset);
