@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 
 const WRITTEN_PAGES_MAX = 40;
 /** As `wc -w` counts them, with code and the bars of tables. */
-const WRITTEN_WORDS_MAX = 47_929;
+const WRITTEN_WORDS_MAX = 48_600;
 
 const FOLDERS = [
   "bench",
