@@ -119,7 +119,7 @@ function messageText(type) {
   const table = rows.length === 1 ? `{ ${rows[0]} }` : block(rows.map((row) => `  ${row},`));
   if (isOneof) {
     return `${docOf(type)}export type ${name} = wire.OneOf<${properties}>;
-export const ${name}: wire.Codec<${name}> = wire.oneof("${name}", ${table});\n`;
+export const ${name}: wire.ProtoCodec<${name}> = wire.oneof("${name}", ${table});\n`;
   }
   return `${docOf(type)}export interface ${name} ${properties}
 export const ${name} = wire.message<${name}>("${name}", ${table});\n`;
