@@ -56,7 +56,7 @@ test("a lower need applies after two days, and no need changes nothing", () => {
   const replica = {
     raft: { role: "leader" },
     log: { room: "plenty" },
-    state: { latestFeatureLevel: 5, settings: { latest: changes, changesAt: () => changes } },
+    state: { latestFeatureLevel: 6, settings: { latest: changes, changesAt: () => changes } },
     settleEvents: () => undefined,
     propose: (_: unknown, { control }: Draft) => proposed.push(Object(control).changes),
   };
