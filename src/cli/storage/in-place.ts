@@ -5,6 +5,7 @@ import { rm } from "node:fs/promises";
 import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { freeBytesAt } from "../../adapters/disk/free-space.ts";
+import { BACKUP_MANIFEST_FILE } from "../../api/backup-format/manifest.ts";
 import { DirectoryFiles } from "../../backup/offline/damaged-files.ts";
 import { mebibytes } from "../../backup/offline/log-files.ts";
 import {
@@ -13,6 +14,7 @@ import {
   isHalfMoved,
   oldFolders,
 } from "../../backup/offline/new-directory.ts";
+import { MANIFEST_FILE } from "../../core/log/format/file-names.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { printResult } from "../../terminal/terminal.ts";
@@ -33,6 +35,20 @@ export async function completeRecovery(directory: string): Promise<boolean> {
   if (!hasLogFiles(directory)) return false;
   await using _lock = await lockDirectory(directory);
   return await completeMoves(directory);
+}
+
+/** A backup has segments, but no manifest. So it would look like a damaged log, and a recovery would ruin it. */
+export function refuseBackup(directory: string): void {
+  const has = (file: string): boolean => existsSync(path.join(directory, file));
+  if (!has(BACKUP_MANIFEST_FILE) || has(MANIFEST_FILE)) return;
+  const [program, given] = [programName(), quoted(directory)];
+  throw new CommandError(
+    [
+      `${directory} is a backup, not the data directory of a node`,
+      `check it with \`${program} backup verify ${given}\`, or use it with \`${program} restore\``,
+    ],
+    EXIT.usage,
+  );
 }
 
 /** The files that were moved would count as lost. */

@@ -12,11 +12,12 @@ import { type Checked, checkLog, type LogFinding } from "../../backup/offline/lo
 import { filesAndBytes, mebibytes, withLogFiles } from "../../backup/offline/log-files.ts";
 import { recoverCommand } from "../../backup/offline/single-node.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../backup/offline/trial-opening.ts";
-import { grouped } from "../../core/base/encoding/counts.ts";
+import { grouped, plural } from "../../core/base/encoding/counts.ts";
 import { describeRefusal } from "../../core/node/explanations.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { paint, printNote, printResult } from "../../terminal/terminal.ts";
+import { refuseBackup } from "./in-place.ts";
 import { previewLosses } from "./salvage.ts";
 
 export interface VerifyFlags {
@@ -41,12 +42,14 @@ const CORRUPT_HINT = [
 ];
 
 export async function runVerify(directory: string, { json }: VerifyFlags): Promise<void> {
+  refuseBackup(directory);
   const checked = await withLogFiles(directory, "verified", checkLog);
   await print(checked, await lossesIn(directory, checked), json === true);
   if (!isWhole(checked)) process.exitCode = EXIT.failed;
 }
 
 export async function runRepair(directory: string, flags: RepairFlags): Promise<void> {
+  refuseBackup(directory);
   const [checked, options] = await withLogFiles(directory, "verified", async (files, advance) => {
     const found = await checkLog(files, advance);
     const identity = found.manifest?.identity;
@@ -150,7 +153,7 @@ function linesOf(checked: Checked, losses: Losses | null): string[] {
     ? paint("green", "whole", process.stdout)
     : paint("red", "not whole", process.stdout);
   const found = `${grouped(entries)} entries (${firstIndex} to ${lastIndex})`;
-  const size = `${segments} segments, ${mebibytes(bytes)}`;
+  const size = `${plural(segments, "segment")}, ${mebibytes(bytes)}`;
   const { archive } = checked;
   if (archive.files > 0)
     head.push(
