@@ -63,7 +63,7 @@ export async function runMirror(flags: MirrorFlags): Promise<void> {
   const partitions = [...totals.values()];
   const [only] = given.topics.join() === DEFAULT_TOPIC && failed.length === 0 ? partitions : [];
   const count = new Set(partitions.map(({ topic }) => topic)).size;
-  const text = `${plural(count, "topic")}, ${grouped(records)} records`;
+  const text = `${plural(count, "topic")}, ${plural(records, "record")}`;
   // Scripts for the default topic read its offsets, which `--begin` needs.
   const offsets = only && { from: only.from, end: only.end };
   await print(flags, { ...offsets, records, partitions, failed }, text);

@@ -241,7 +241,7 @@ describe("an existing topic", () => {
     });
     await ensure({ partitions: 5, settings: { retentionMs: 9000 } });
     expect(`${warnings.mock.calls}`).toContain(
-      "partitions is 3, not 5; retentionMs is unlimited, not 9000",
+      "partitions is 3, not 5; retentionMs is unlimited, not 9000. `cairn topics configure orders --retention 9s`",
     );
     const settings = { cleanup: "delete", retentionMs: null };
     expect(await client.describeTopic("orders")).toMatchObject({ settings });

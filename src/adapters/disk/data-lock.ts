@@ -49,7 +49,7 @@ export class DataDirectoryInUse extends Error {
     const holder = pid === null ? "another process" : `the process with pid ${pid}`;
     super(
       `data directory ${directory} is in use by ${holder}: ` +
-        "stop it first; a second node needs a directory of its own",
+        "stop it first; only one node or command can use a directory at a time",
     );
     this.directory = directory;
     this.pid = pid;

@@ -42,6 +42,7 @@ export function compareTopic(name: string, found: TopicShape, asked: TopicShape)
   };
   const { cleanup, ...settings } = withUnlimited(asked.settings);
   const rest: string[] = [];
+  let restFlags = "";
   const sooner: { readonly what: string; readonly flag: string }[] = [];
   if (asked.partitions !== 0 && asked.partitions !== found.partitions)
     rest.push(`partitions is ${found.partitions}, not ${asked.partitions}`);
@@ -52,10 +53,14 @@ export function compareTopic(name: string, found: TopicShape, asked: TopicShape)
     const what = `${key} is ${show(has[key])}, not ${show(value)}`;
     const [flag, policy = ""] = DELETING[key] ?? [];
     const [present, wanted] = [Number(has[key] ?? UNLIMITED), Number(value ?? UNLIMITED)];
-    if (flag !== undefined && `${has["cleanup"]}`.includes(policy) && present < wanted) {
-      const unit = key === "retentionBytes" ? "topic-retention-bytes" : "topic-retention-ms";
-      sooner.push({ what, flag: `${flag} ${formatSetting(unit, wanted)}` });
-    } else rest.push(what);
+    const unit = key === "retentionBytes" ? "topic-retention-bytes" : "topic-retention-ms";
+    const change = flag === undefined ? null : `${flag} ${formatSetting(unit, wanted)}`;
+    if (change !== null && `${has["cleanup"]}`.includes(policy) && present < wanted)
+      sooner.push({ what, flag: change });
+    else {
+      rest.push(what);
+      if (change !== null) restFlags += ` ${change}`;
+    }
   }
   const command = `cairn topics configure ${name}`;
   return {
@@ -72,6 +77,6 @@ export function compareTopic(name: string, found: TopicShape, asked: TopicShape)
     ofRest:
       rest.length === 0
         ? null
-        : `it exists, and was left as it is: ${rest.join("; ")}. \`${command}\` changes it`,
+        : `it exists, and was left as it is: ${rest.join("; ")}. \`${command}${restFlags}\` changes it`,
   };
 }
