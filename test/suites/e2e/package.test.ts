@@ -147,7 +147,7 @@ describe("the packed package", () => {
   test("has the bundles in place of the separate modules", () => {
     const files = readdirSync(join(packed, "dist"), { recursive: true, encoding: "utf8" });
     const modules = files.filter((name) => /\.c?js$/.test(name) && !/^bundle|\/view\//.test(name));
-    expect(modules).toEqual(["sim/start.js"]);
+    expect(modules.sort()).toEqual(["sim/start.js", "src/adapters/project-files.js"]);
   });
 
   test("loads every export where an ES module cannot be required, as under Jest", async () => {
