@@ -130,15 +130,19 @@ test("a Fetch below version 11 gets no markers of gaps, however wide and old the
   }
   const kafka = new RawClient(node.broker);
   onTestFinished(() => kafka.close());
-  /** The first offset of each batch. */
-  const fetchBatches = async (fetchOffset: number, version: number) => {
+  /** The first offset of each batch. One response may have only the first ones. */
+  const fetchBatches = async (fetchOffset: number, version: number): Promise<number[]> => {
     const topics = [{ topic: "t", partitions: [{ fetchOffset, partitionMaxBytes: 1e6 }] }];
     const { responses } = await kafka.send(Fetch, { maxBytes: 1e6, topics }, version);
     const bytes = Buffer.from(responses[0]?.partitions[0]?.records as Uint8Array);
     const offsets: number[] = [];
-    for (let at = 0; at < bytes.length; at += 12 + bytes.readInt32BE(at + 8))
-      offsets.push(Number(bytes.readBigInt64BE(at)));
-    return offsets;
+    let next = fetchOffset;
+    for (let at = 0; at < bytes.length; at += 12 + bytes.readInt32BE(at + 8)) {
+      const first = Number(bytes.readBigInt64BE(at));
+      offsets.push(first);
+      next = first + bytes.readInt32BE(at + 23) + 1;
+    }
+    return next === fetchOffset ? offsets : [...offsets, ...(await fetchBatches(next, version))];
   };
   expect(await fetchBatches(0, 11)).toHaveLength(6);
   expect([await fetchBatches(0, 4), await fetchBatches(3, 10)]).toEqual([[0, 2], []]);
