@@ -16,7 +16,7 @@ const NEED_NO_BOUND: Record<string, string> = {
   "It has what the disk owes, and invariants.ts fails if that never comes.": "FlowRunner.#waiting",
   "It has one row for each of a few kinds.": `DropLog.#counts Queries.#internal Replica.#pins
     DiskBudget.#warnedAt ManifestCopies Health.conditions Host.#limits Duties`,
-  "The one method that adds to it also cuts it to its size.": `Cache Vivaldi Member Suspicion Bounds
+  "The one method that adds to it also cuts it to its size.": `Cache Vivaldi SwimMember Suspicion Bounds
     Catalogue PackPlan`,
   "It is a list from the options or the state, or a part of one.": `AntiEntropy Bootstrap
     FirstSettings ObjectTotals ObjectUploads TopicSurvey`,

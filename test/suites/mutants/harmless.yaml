@@ -171,7 +171,7 @@ raft/leader/leader-reads LeaderReads.takeAll:
         - this.#waiting = 0; => (removed)
         - this.#deadline = NEVER; => (removed)
 raft/leader/leader Leader.propose:
-  code: d07b9d2226
+  code: 2533a7ba53
   judgements:
     - kind: equivalent
       why: With nothing uncommitted, the condition below accepts the draft without reading bytesMax.
