@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import path from "node:path";
-import { promisify } from "node:util";
+import { promisify, stripVTControlCharacters } from "node:util";
 import { beforeAll, expect, test } from "vitest";
 import { tarballOf } from "../../npm.ts";
 import { blocksOf } from "../deploy/page.ts";
@@ -110,8 +110,11 @@ test.each(["small", "large"] as const)(
   "publint and attw accept the %s one",
   { timeout: 600_000 },
   async (size) => {
-    expect(await tool("publint", "run", "--strict", tarballs[size])).not.toMatch(/Errors|Warnings/);
-    // CommonJS shares the declarations of the ES modules, which TypeScript allows since 5.8.
+    // CommonJS shares the declarations of the ES modules. TypeScript allows that since 5.8, but both
+    // tools still object to it.
+    const said = await tool("publint", "run", "--level", "warning", tarballs[size]);
+    const findings = stripVTControlCharacters(said).match(/^\d+\. .*/gm) ?? [];
+    expect(findings.filter((line) => !line.includes("types is interpreted as ESM"))).toEqual([]);
     await tool("attw", "--profile", "esm-only", tarballs[size]);
   },
 );
