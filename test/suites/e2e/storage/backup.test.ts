@@ -80,7 +80,10 @@ test("a backup during writes becomes a cluster that continues", async () => {
   // These would take it for a damaged log, and a recovery in place would ruin it.
   for (const words of ["log verify", "log repair", "recover --in-place --yes"]) {
     const refused = await cairn([...words.split(" "), inFolder("monday")]);
-    expect(refused, words).toMatchObject({ code: 64, stderr: expect.stringMatching(/is a backup/) });
+    expect(refused, words).toMatchObject({
+      code: 64,
+      stderr: expect.stringMatching(/is a backup/),
+    });
   }
   const verified = await cairn(["backup", "verify", inFolder("monday"), "--json"]);
   expect(JSON.parse(verified.stdout)).toMatchObject({ whole: true, endOffset: said.endOffset });
