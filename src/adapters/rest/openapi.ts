@@ -19,7 +19,7 @@ const list = (items: Json, limits: Json = {}): Json => ({ type: "array", items, 
 const orNull = (schema: Json): Json => ({ ...schema, type: [schema["type"], "null"] });
 const asJson = (name: string): Json => ({ [DOCUMENT_TYPE]: { schema: ref(name) } });
 
-/** An object in a response. A later version may add fields, and Go's client fails on those unless it is told. */
+/** An object in a response. It allows further fields, or Go's client would fail when a later version adds one. */
 function object(required: Json, optional: Json = {}): Json {
   const properties = { ...required, ...optional };
   const names = Object.keys(required);

@@ -205,7 +205,7 @@ export class ChangedSettings implements Duty {
     const effect = to === from ? "keeps-more" : judgeChange(key, from, to);
     const isKnown = noted !== null && (field === null || TOPIC_COUNT in noted);
     if (effect === "keeps-more") {
-      // A voter that is new to a value of the others has not changed what the cluster is told.
+      // A voter that only adopts a value which other voters already have asks for no change.
       const isCopy = noted?.[key] === undefined && notes.slots.some((s) => s.values[key] === to);
       return isCopy ? null : { key, from, to, isHold: !isKnown && !isDefault };
     }
