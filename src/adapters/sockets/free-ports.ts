@@ -1,7 +1,9 @@
-// Finds free TCP ports on loopback for clusters on one machine. Another process may take a port
-// before it is used; then listening on it fails.
+// Finds free TCP ports on loopback for clusters on one machine. Processes that use this module never
+// get the same port. Any other may take one before it is used; then listening on it fails.
 
 import { randomInt } from "node:crypto";
+import { createSocket, type Socket } from "node:dgram";
+import { once } from "node:events";
 import { createServer } from "node:net";
 
 import { Failure } from "../../core/base/failure.ts";
@@ -14,21 +16,41 @@ const LOWEST = 20_000;
 const HIGHEST = 32_000;
 const TRIES = 200;
 
-/** Ports are tried in order, because an earlier caller may not listen on its ports yet. */
-let next = randomInt(LOWEST, HIGHEST);
+/**
+ * A process claims a block of ports by binding a UDP socket to the first, and hands out the others.
+ * A probe alone is not enough, because a caller may listen on its ports much later.
+ */
+const BLOCK_PORTS = 24;
+const CLAIMS_MAX = 32;
+const claims: Socket[] = [];
+const unused: number[] = [];
 
 /** `count` ports on which nothing listens at `host`, and which no recent call has returned. */
 export async function findFreePorts(count: number, host = "127.0.0.1"): Promise<number[]> {
   const found: number[] = [];
   for (let tries = 0; found.length < count && tries < TRIES; tries++) {
-    const port = next;
-    next = port + 1 < HIGHEST ? port + 1 : LOWEST;
-    if (await isFree(port, host)) found.push(port);
+    const port = unused.shift();
+    if (port === undefined) await claimBlock();
+    else if (await isFree(port, host)) found.push(port);
   }
   if (found.length < count) {
     throw new Failure(`no free ports on ${host} between ${LOWEST} and ${HIGHEST}`);
   }
   return found;
+}
+
+/** Tries one block, and adds its ports to `unused` unless another process has it. */
+async function claimBlock(): Promise<void> {
+  const first = LOWEST + BLOCK_PORTS * randomInt((HIGHEST - LOWEST) / BLOCK_PORTS);
+  const claim = createSocket("udp4");
+  try {
+    await once(claim.bind({ port: first, address: "127.0.0.1", exclusive: true }), "listening");
+  } catch {
+    claim.close();
+    return;
+  }
+  if (claims.push(claim.unref()) > CLAIMS_MAX) claims.shift()?.close();
+  for (let port = first + 1; port < first + BLOCK_PORTS; port++) unused.push(port);
 }
 
 export function isFree(port: number, host: string): Promise<boolean> {
