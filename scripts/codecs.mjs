@@ -22,6 +22,27 @@ const HAND_WRITTEN = new Set([
   ...["ReadRequest", "ReadResponse", "FetchResponse", "FetchResult"],
 ]);
 
+/** The sources have other types with these names, so the generated ones get a name of their own. */
+export const RENAMED = {
+  Cleanup: "CleanupWord",
+  Compression: "CompressionWord",
+  Disk: "DiskSummary",
+  Failure: "FailureDetails",
+  GossipMember: "GossipMemberSummary",
+  Group: "GroupSummary",
+  GroupMember: "GroupMemberSummary",
+  GroupOffset: "GroupOffsetSummary",
+  Limit: "LimitSummary",
+  Member: "MemberSummary",
+  OffloadStatus: "OffloadSummary",
+  Partition: "PartitionBounds",
+  Server: "ServerAddress",
+  Setting: "SettingDescription",
+  Subscription: "MemberSubscription",
+  Topic: "TopicSummary",
+  TopicSettings: "TopicSettingValues",
+};
+
 /** The TypeScript type, and the function of src/api/proto/message.ts. */
 const SCALARS = {
   uint64: ["number", "uint"],
@@ -94,19 +115,25 @@ function wordOf(type, value) {
   return JSON.stringify(value.replace(prefix, "").toLowerCase());
 }
 
+function typeName({ name }) {
+  return RENAMED[name] ?? name;
+}
+
 function enumText(type) {
-  const words = Object.entries(type.values).map(([name, number], place) => {
+  const name = typeName(type);
+  const words = Object.entries(type.values).map(([value, number], place) => {
     if (number !== place) fail(type, "its values must be numbered 0, 1, 2 and so on");
-    const { same = name } = tagsOf(type, ["same"], type.comments[name]);
+    const { same = value } = tagsOf(type, ["same"], type.comments[value]);
     return wordOf(type, same);
   });
   const union = [...new Set(words)].join(" | ");
-  return `${docOf(type)}export type ${type.name} = ${union};
-export const ${type.name}: readonly ${type.name}[] = [${words.join(", ")}];\n`;
+  return `${docOf(type)}export type ${name} = ${union};
+export const ${name}: readonly ${name}[] = [${words.join(", ")}];\n`;
 }
 
 function messageText(type) {
-  const { name, fieldsArray } = type;
+  const { fieldsArray } = type;
+  const name = typeName(type);
   const isOneof = fieldsArray.some(isChoice);
   if (isOneof && new Set(fieldsArray.map(({ partOf }) => partOf)).size > 1) {
     fail(type, "a message with a oneof cannot have other fields");
@@ -119,10 +146,10 @@ function messageText(type) {
   const table = rows.length === 1 ? `{ ${rows[0]} }` : block(rows.map((row) => `  ${row},`));
   if (isOneof) {
     return `${docOf(type)}export type ${name} = wire.OneOf<${properties}>;
-export const ${name}: wire.ProtoCodec<${name}> = wire.oneof("${name}", ${table});\n`;
+export const ${name}: wire.ProtoCodec<${name}> = wire.oneof("${type.name}", ${table});\n`;
   }
   return `${docOf(type)}export interface ${name} ${properties}
-export const ${name} = wire.message<${name}>("${name}", ${table});\n`;
+export const ${name} = wire.message<${name}>("${type.name}", ${table});\n`;
 }
 
 function block(lines) {
@@ -166,7 +193,7 @@ function singleOf(field, tags) {
     const [type, read] = SCALARS[field.type] ?? fail(field, `${field.type} is not supported`);
     return { type, codec: `wire.${"clamp" in tags ? "clampedUint" : read}(${id})` };
   }
-  const type = resolvedType.name;
+  const type = typeName(resolvedType);
   if (resolvedType instanceof protobuf.Type) return { type, codec: `wire.nested(${id}, ${type})` };
   const words = "same" in tags ? `${type}.with(0, ${wordOf(resolvedType, tags.same)})` : type;
   return { type, codec: `wire.enumerated(${id}, "${field.name}", ${words})` };
@@ -202,14 +229,14 @@ function rpcText(method) {
     fail(method, "say where it is sent: `// @route leader`, `follower` or `any`");
   }
   const { resolvedRequestType: request, resolvedResponseType: response } = method;
-  const result = isNoResult(response) ? "NO_RESULT" : `messages.${response.name}`;
+  const result = isNoResult(response) ? "NO_RESULT" : `messages.${typeName(response)}`;
   const properties = [
     `path: "/${method.parent.fullName.slice(1)}/${method.name}"`,
     `action: "${action}"`,
     `isOfTopic: ${onTopic !== undefined}`,
     `route: "${route}"`,
     `isStream: ${method.responseStream === true}`,
-    ...(HAND_WRITTEN.has(request.name) ? [] : [`request: messages.${request.name}`]),
+    ...(HAND_WRITTEN.has(request.name) ? [] : [`request: messages.${typeName(request)}`]),
     ...(HAND_WRITTEN.has(response.name) ? [] : [`response: ${result}`]),
   ];
   return `  ${method.name}: { ${properties.join(", ")} },`;

@@ -6,6 +6,7 @@ import { quoted } from "../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
 import { printRows, runSeeds } from "./commands/batch-main.ts";
 import {
+  BadArgument,
   type Print,
   parseCount,
   parseProfile,
@@ -16,7 +17,6 @@ import {
   readPlan,
   runCommand,
   SIM_COMMAND,
-  UsageError,
 } from "./commands/command-line.ts";
 import { checkPlan, ENVIRONMENTS, EXIT_DIFFERENT } from "./commands/determinism-main.ts";
 import { type NamedRun, SHRINK_SECONDS, seedRun, unlessItHangs } from "./commands/failure.ts";
@@ -27,14 +27,14 @@ import { type RunOptions, runOne } from "./commands/one-run.ts";
 import { prepareOutput, preparePage } from "./commands/page.ts";
 import { replay } from "./commands/replay.ts";
 import { shrinkMain } from "./commands/shrink-main.ts";
-import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile, PROFILE_NOTES, PROFILES } from "./plan/profiles.ts";
 
 interface Options extends RunOptions {
   readonly seed?: string;
   readonly seeds?: number;
   readonly from: number;
   readonly jobs: number;
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
   readonly plan?: string;
   readonly mutant?: string;
   readonly replay?: string;
@@ -63,7 +63,7 @@ export async function main(args: readonly string[], print: Print = printLine): P
 function refuseIgnoredFlags(command: Command): void {
   const has = (flag: string) => command.getOptionValueSource(flag) === "cli";
   for (const flag of ["from", "jobs", "rows"])
-    if (has(flag) && !has("seeds")) throw new UsageError(`--${flag} works only with --seeds`);
+    if (has(flag) && !has("seeds")) throw new BadArgument(`--${flag} works only with --seeds`);
   const ownOutput = ["replay", "without", ...(has("plan") ? [] : ["mutant"])];
   const ignoredWith = {
     json: ownOutput,
@@ -76,7 +76,7 @@ function refuseIgnoredFlags(command: Command): void {
   for (const [flag, others] of Object.entries(ignoredWith)) {
     const other = others.find(has);
     if (has(flag) && other !== undefined)
-      throw new UsageError(`--${flag} does not work with --${other}`);
+      throw new BadArgument(`--${flag} does not work with --${other}`);
   }
 }
 
@@ -155,11 +155,11 @@ async function run(options: Options, print: Print): Promise<number> {
     !modes.includes("replay") &&
     !modes.includes("seeds");
   if (modes.length > 1 && !isMutantWithRun)
-    throw new UsageError(`choose one of --${modes.join(" and --")}`);
+    throw new BadArgument(`choose one of --${modes.join(" and --")}`);
   const isDrawn = modes.every((mode) => mode.startsWith("seed") || mode === "diff");
   // Mutants run with the profile "swarm".
   if (options.profile !== DEFAULT_PROFILE && options.profile !== "swarm" && !isDrawn)
-    throw new UsageError("--profile works only with --seed, --seeds and --diff");
+    throw new BadArgument("--profile works only with --seed, --seeds and --diff");
   checkSingleRunOptions(options, modes);
   if (options.check === true && options.seeds === undefined) return check(options, modes, print);
   if (options.replay !== undefined) return replay(options.replay);
@@ -173,7 +173,7 @@ async function run(options: Options, print: Print): Promise<number> {
     return runMutant(mutant, given ?? options.seed ?? null, runOptions, print);
   }
   if (without !== undefined && given === null && options.diff === undefined)
-    throw new UsageError("--without works only with --diff or --plan");
+    throw new BadArgument("--without works only with --diff or --plan");
   const seed = options.diff ?? options.seed ?? randomSeed();
   const named = given ?? seedRun(seed, profile);
   return unlessItHangs(named, print, async () => {
@@ -195,7 +195,7 @@ async function check(options: Options, modes: readonly string[], print: Print): 
   const { seed, plan, until, trace, draw, without, json } = options;
   const isOne = modes.length === 1 && (seed !== undefined || plan !== undefined);
   if (!isOne || [until, trace, draw, without, json].some((look) => look !== undefined))
-    throw new UsageError(
+    throw new BadArgument(
       "--check works only with --seed, --plan or --seeds, and without other output",
     );
   const checked =
@@ -214,17 +214,17 @@ function checkSingleRunOptions(options: Options, modes: readonly string[]): void
   const endsInOne = modes.every((mode) => ["seed", "plan", "mutant"].includes(mode));
   const isWhole = endsInOne && until === undefined && without === undefined;
   if (until !== undefined && (!isOne || without !== undefined || json === true))
-    throw new UsageError("--until works only with --seed or --plan, and without --json");
+    throw new BadArgument("--until works only with --seed or --plan, and without --json");
   if (trace !== undefined && (!endsInOne || without !== undefined))
-    throw new UsageError("--trace works only with --seed or --plan");
+    throw new BadArgument("--trace works only with --seed or --plan");
   if (draw !== undefined && !isWhole)
-    throw new UsageError("--draw works only with --seed, --plan or --mutant, and without --until");
+    throw new BadArgument("--draw works only with --seed, --plan or --mutant, and without --until");
   if (page !== undefined && (!endsInOne || without !== undefined))
-    throw new UsageError("--page works only with --seed, --plan or --mutant");
+    throw new BadArgument("--page works only with --seed, --plan or --mutant");
   if (diff !== undefined && without === undefined)
-    throw new UsageError("--diff needs --without MISHAP");
+    throw new BadArgument("--diff needs --without MISHAP");
   if (without !== undefined && !modes.every((mode) => mode === "diff" || mode === "plan"))
-    throw new UsageError("--without works only with --diff or --plan");
+    throw new BadArgument("--without works only with --diff or --plan");
 }
 
 function planRun(file: string): NamedRun {

@@ -17,7 +17,7 @@ import type { Observer, Violation } from "./observe/observer.ts";
 import { runWatcher } from "./observe/run-watch.ts";
 import { BadPlan, type Plan } from "./plan/plan.ts";
 import { hasPrograms } from "./plan/programs.ts";
-import { type Verdict, World } from "./world.ts";
+import { type RunVerdict, World } from "./world.ts";
 
 /** The result of a run in one word; docs/internals/simulation.md explains each. */
 export type VerdictName = "pass" | "safety" | "liveness" | "crash" | "unknown";
@@ -86,7 +86,7 @@ export function prepareRun<M extends StateMachine>(
   own: OwnMachine<M> | null,
   tape: DigestTape | null,
   checkersOf: typeof checkersFor = checkersFor,
-): { readonly world: World; readonly reportOf: (verdict: Verdict) => RunReport } {
+): { readonly world: World; readonly reportOf: (verdict: RunVerdict) => RunReport } {
   const tally = new EventCounter();
   const marks = new CoverageMarks();
   let excuse: string | null = null;
@@ -110,7 +110,7 @@ export function prepareRun<M extends StateMachine>(
   // The fuzzers come last, so that a violation in the cluster is the one that is reported.
   const all = [...watchers, ...checkersOf(plan, values), new SoloRuns(fuzzerStepped)];
   const world: World = new World(plan, all, machineOf, values, tape);
-  const reportOf = (verdict: Verdict): RunReport => {
+  const reportOf = (verdict: RunVerdict): RunReport => {
     const { counts } = tally;
     const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;
     return {

@@ -6,7 +6,14 @@ export type { EntryHead } from "../src/core/entries/entry.ts";
 export { decodeBatch } from "../src/core/entries/record-batch.ts";
 export type { StateMachine } from "../src/core/state/state-machine.ts";
 export type { EmbeddedNode } from "../src/embedded/embedded-node.ts";
-export type { Call, Facts, History, Outcome, Question, SeenRecord } from "./clients/history.ts";
+export type {
+  CallHistory as History,
+  CallOutcome as Outcome,
+  ClientQuestion as Question,
+  Facts,
+  HistoryCall as Call,
+  SeenRecord,
+} from "./clients/history.ts";
 export { originalOf, type RecordValues } from "./clients/sim-record.ts";
 export {
   type GossipSeat,
@@ -31,7 +38,7 @@ export {
   planOf,
 } from "./plan/plan.ts";
 export { type ArbitraryParts, plans } from "./plan/plan-arbitrary.ts";
-export { PROFILE_NOTES, type Profile } from "./plan/profiles.ts";
+export { type FaultProfile as Profile, PROFILE_NOTES } from "./plan/profiles.ts";
 export type { PlannedProgram } from "./plan/programs.ts";
 export { drawSeed, drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
 export type { RunReport, VerdictName } from "./run.ts";

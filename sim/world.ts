@@ -14,7 +14,7 @@ import { assert } from "../src/core/base/assert.ts";
 import { type Instant, NEVER, type NodeId } from "../src/core/base/ids.ts";
 import type { Stopped } from "../src/core/node/protocol.ts";
 import type { FoundingTracker } from "./checks/clusters/foundings.ts";
-import { History } from "./clients/history.ts";
+import { CallHistory } from "./clients/history.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import type { Workload } from "./clients/workload.ts";
 import type { MachineOf, SimComputer } from "./cluster/computer.ts";
@@ -26,13 +26,13 @@ import { explainsStop } from "./cluster/supervisor.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import { framesOf } from "./observe/format.ts";
 import type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
-import type { Observers } from "./observe/observers.ts";
+import type { RunObservers } from "./observe/observers.ts";
 import type { Plan, PlannedFault } from "./plan/plan.ts";
 import type { SimStore } from "./world/sim-store.ts";
 import { Timeline } from "./world/timeline.ts";
 
 /** How a run ended. Only the first violation counts. */
-export type Verdict =
+export type RunVerdict =
   | { readonly kind: "pass" }
   /** A property did not hold. */
   | { readonly kind: "safety"; readonly violation: Violation }
@@ -51,14 +51,14 @@ const REPLACEMENT_MS = 30_000;
 /** One run. Make it with a plan and observers, call `run` once, and read the results. */
 export class World implements Stage {
   readonly plan: Plan;
-  readonly history = new History();
+  readonly history = new CallHistory();
   readonly nodes: readonly Computer[];
   readonly foundings: FoundingTracker | null;
   readonly #timeline = new Timeline();
   readonly #losses = new Losses(this);
   readonly #datacenter: Datacenter;
   readonly #tape: DigestTape | null;
-  #verdict: Verdict | null = null;
+  #verdict: RunVerdict | null = null;
   /** Why the cluster did not have to recover. */
   #excuse: string | null = null;
   #hasBegun = false;
@@ -88,7 +88,7 @@ export class World implements Stage {
     this.#datacenter.observers.notify("attach", this);
   }
 
-  get observers(): Observers {
+  get observers(): RunObservers {
     return this.#datacenter.observers;
   }
 
@@ -100,20 +100,20 @@ export class World implements Stage {
   // ---- running ----
 
   /** Runs the plan to its end. */
-  run(): Verdict {
+  run(): RunVerdict {
     const verdict = this.runUntil(NEVER);
     assert(verdict !== null, "a run ends with a verdict");
     return verdict;
   }
 
   /** Runs all events up to and including `instant`; null if there is no verdict by then. */
-  runUntil(instant: Instant): Verdict | null {
+  runUntil(instant: Instant): RunVerdict | null {
     while (this.#verdict === null && this.next <= instant) this.step();
     return this.#verdict;
   }
 
   /** Runs one event; null if there is no verdict yet. Between two steps promises may settle. */
-  step(): Verdict | null {
+  step(): RunVerdict | null {
     if (this.#verdict !== null) return this.#verdict;
     try {
       if (!this.#hasBegun) this.#begin();

@@ -2,7 +2,7 @@
 
 import { assert } from "../../src/core/base/assert.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
-import { type Finding, type Property, violated } from "./violation.ts";
+import { type CheckFinding, type Property, violated } from "./violation.ts";
 
 export abstract class Checker implements Observer {
   #stage: Stage | null = null;
@@ -16,7 +16,7 @@ export abstract class Checker implements Observer {
     return this.#stage;
   }
 
-  protected readonly report = (found: Finding | null): void => {
+  protected readonly report = (found: CheckFinding | null): void => {
     if (found !== null) this.stage.report({ ...found, at: this.stage.now });
   };
 

@@ -28,16 +28,16 @@ import { TrialStarts } from "./disk/trial-starts.ts";
 import { UnmountedDisks } from "./disk/unmounted-disks.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { ClientHistory } from "./history/client-history.ts";
-import { KeyedAppends } from "./history/keyed-appends.ts";
+import { KeyedAppendsChecker } from "./history/keyed-appends.ts";
 import { UndoneRemovals } from "./history/undone-removals.ts";
 import { KafkaResponses } from "./kafka/kafka-responses.ts";
 import { readOldHistory } from "./old-history.ts";
 import { BoundedAborts } from "./outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "./outcomes/bounded-disk.ts";
 import { BoundedStore } from "./outcomes/bounded-store.ts";
-import { GivenSettings } from "./outcomes/given-settings.ts";
+import { GivenSettingsHold } from "./outcomes/given-settings.ts";
 import { IdleWork } from "./outcomes/idle-work.ts";
-import { Progress } from "./outcomes/progress.ts";
+import { ProgressChecker } from "./outcomes/progress.ts";
 import { onlyRests, RestingWork } from "./outcomes/resting-work.ts";
 import { hasSmallDisks, RoomToWork } from "./outcomes/room-to-work.ts";
 import { SecondCheckpoint } from "./outcomes/second-checkpoint.ts";
@@ -45,13 +45,13 @@ import { StableTerm } from "./outcomes/stable-term.ts";
 import { ConfirmedReads } from "./raft/confirmed-reads.ts";
 import { CopyRounds } from "./raft/copy-rounds.ts";
 import { LedTerms } from "./raft/led-terms.ts";
-import { Limits } from "./raft/limits.ts";
+import { LimitsChecker } from "./raft/limits.ts";
 import { ReportedLogs } from "./raft/reported-logs.ts";
 import { WireCopies } from "./raft/wire-copies.ts";
 import { RecordTimes } from "./retention/record-times.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./retention/retention.ts";
 import { StoredObjects } from "./retention/stored-objects.ts";
-import { Trims } from "./retention/trims.ts";
+import { TrimsChecker } from "./retention/trims.ts";
 import { Expiries } from "./state/expiries.ts";
 import { TransactionTimeouts } from "./state/transaction-timeouts.ts";
 
@@ -84,15 +84,15 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     truth,
     ...safetyCheckersOfLog(plan, truth),
     new ClientHistory(truth, values),
-    new KeyedAppends(truth),
+    new KeyedAppendsChecker(truth),
     ...(plan.options.hasScheduledBackups ? [new UndoneRemovals(truth)] : []),
     // Outcomes: after the faults have stopped.
-    new Progress(truth),
+    new ProgressChecker(truth),
     new BoundedDisk(truth),
     ...(hasSmallDisks(plan) ? [new RoomToWork(truth)] : []),
     ...(plan.store ? [new BoundedStore(truth)] : []),
     ...(onlyRests(plan) ? [new RestingWork(truth)] : []),
-    ...(plan.givenMs ? [new GivenSettings(truth)] : []),
+    ...(plan.givenMs ? [new GivenSettingsHold(truth)] : []),
     new BoundedAborts(truth),
     new SecondCheckpoint(truth),
     new IdleWork(truth),
@@ -109,10 +109,10 @@ function safetyCheckersOfLog(plan: Plan, truth: GroundTruth): Observer[] {
     new JoinedBatches(truth),
     new ClassicGroups(truth.groups),
     ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
-    new Trims(truth, plan),
+    new TrimsChecker(truth, plan),
     ...(plan.store ? [new StoredObjects(truth)] : []),
     new FeatureLevels(truth),
-    new Limits(truth),
+    new LimitsChecker(truth),
     new Expiries(truth),
     new TransactionTimeouts(truth),
   ];

@@ -13,7 +13,7 @@ import { HARD_STATE_FILE } from "../../src/core/log/format/file-names.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { LoggedRecord } from "../clients/history.ts";
-import type { ClientRequest } from "../cluster/requests.ts";
+import type { ShortRequest } from "../cluster/requests.ts";
 import type { Computer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 import { copiesIn } from "./answers/compacted-topics.ts";
@@ -253,7 +253,7 @@ export class GroundTruth extends Checker implements Durability {
 
   // ---- turns ----
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.kind === "change-membership") this.safety.memberships.wished(request.change);
   }
 

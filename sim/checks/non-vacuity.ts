@@ -3,7 +3,7 @@
 
 import { MARKS, type Mark, type MarkCounts } from "../observe/coverage-marks.ts";
 import type { Counts } from "../observe/event-counter.ts";
-import type { Profile } from "../plan/profiles.ts";
+import type { FaultProfile } from "../plan/profiles.ts";
 
 /** Why the run proves nothing; null if it does. */
 export function whyEmpty(counts: Counts): string | null {
@@ -62,11 +62,11 @@ export function describeEmptyRuns(mute: number, runs: number): string | null {
 const EXCUSED_RUNS_MIN = 100;
 /** The most excused runs, in per cent. Two profiles destroy the disks of a majority on purpose. */
 const EXCUSED_PERCENT_MAX = 5;
-const EXCUSED_PERCENTS_MAX: Partial<Record<Profile, number>> = { operator: 35, unbounded: 90 };
+const EXCUSED_PERCENTS_MAX: Partial<Record<FaultProfile, number>> = { operator: 35, unbounded: 90 };
 
 /** Why the batch proves too little, given how many of its runs were excused; else null. */
 export function describeExcusedRuns(
-  profile: Profile,
+  profile: FaultProfile,
   excused: number,
   runs: number,
 ): string | null {
@@ -143,11 +143,11 @@ export function runsByMark(runs: readonly MarkCounts[]): [Mark, number][] {
  * The batch sizes above are multiplied by this factor. "quick" needs more runs, because most are
  * excerpts. Other profiles need not reach every situation: they have too few faults of some kinds.
  */
-const SIZE_FACTORS: Partial<Record<Profile, number>> = { swarm: 1, quick: 10 };
+const SIZE_FACTORS: Partial<Record<FaultProfile, number>> = { swarm: 1, quick: 10 };
 
 /** The situations that a batch of this size should have reached and has not, in words; or null. */
 export function describeMissedMarks(
-  profile: Profile,
+  profile: FaultProfile,
   runs: number,
   reached: readonly (readonly [Mark, number])[],
 ): string | null {

@@ -235,7 +235,7 @@ export function ruleOf(property: string): string | null {
 }
 
 /** A violation without its time, which the run adds. */
-export interface Finding {
+export interface CheckFinding {
   readonly property: Property;
   /** Two facts with names and numbers that cannot both be true. */
   readonly facts: readonly [string, string];
@@ -244,14 +244,14 @@ export interface Finding {
 }
 
 /** Called with each violation. Only the first one of a run counts. */
-export type Report = (finding: Finding) => void;
+export type ReportViolation = (finding: CheckFinding) => void;
 
 export function violated(
   property: Property,
   first: string,
   second: string,
   node: NodeId | null = null,
-): Finding {
+): CheckFinding {
   return { property, facts: [first, second], node };
 }
 

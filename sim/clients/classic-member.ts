@@ -11,10 +11,10 @@ import type {
   GroupRequest,
   JoinedMember,
 } from "../../src/core/groups/group-requests.ts";
-import type { Answer } from "../cluster/requests.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { PlannedMember } from "./group-member.ts";
-import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
+import { ATTEMPT_MICROS, type SimCaller } from "./sim-caller.ts";
 
 const REBALANCE_MS = 600;
 const HEARTBEAT_MICROS = 200_000;
@@ -33,7 +33,7 @@ export function assignmentOf(generation: number, id: string, instance: string | 
 }
 
 export class ClassicMember {
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
   readonly #planned: PlannedMember;
   readonly #name: string;
   readonly #ended: () => void;
@@ -46,7 +46,7 @@ export class ClassicMember {
   #awakeAt = 0;
 
   /** `name` differs from that of every other process; `ended` is called once. */
-  constructor(caller: Caller, planned: PlannedMember, name: string, ended: () => void) {
+  constructor(caller: SimCaller, planned: PlannedMember, name: string, ended: () => void) {
     this.#caller = caller;
     this.#planned = planned;
     this.#name = name;
@@ -135,7 +135,7 @@ export class ClassicMember {
     } else this.#later(HEARTBEAT_MICROS, () => this.#beat());
   }
 
-  #refused(answer: Answer | null, again: () => void): void {
+  #refused(answer: ShortAnswer | null, again: () => void): void {
     const fault = answer?.kind === "fault" ? answer.fault : null;
     const code = fault?.code;
     if (code === "instance-replaced") {

@@ -19,8 +19,8 @@ import type { SimComputer } from "../cluster/computer.ts";
 import { hashOf } from "../cluster/restored-disk.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
-import type { BackupFacts, Call } from "./history.ts";
-import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
+import type { BackupFacts, HistoryCall } from "./history.ts";
+import { ATTEMPT_MICROS, type SimCaller } from "./sim-caller.ts";
 
 type PlannedBackup = Extract<PlannedOperation, { kind: "backup" }>;
 
@@ -31,7 +31,7 @@ const CLUSTER_ID = "0".repeat(32);
 const LAST_PART_BYTES = 1024 * 1024;
 
 interface UnderWay {
-  readonly call: Call;
+  readonly call: HistoryCall;
   readonly computer: SimComputer;
   readonly planned: PlannedBackup;
   readonly backupId: RequestId;
@@ -45,14 +45,14 @@ interface UnderWay {
 }
 
 export class ClientBackups {
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
 
-  constructor(caller: Caller) {
+  constructor(caller: SimCaller) {
     this.#caller = caller;
   }
 
   /** Returns the call, which has the backup as its facts when `then` is called. */
-  take(planned: PlannedBackup, then: () => void): Call {
+  take(planned: PlannedBackup, then: () => void): HistoryCall {
     const { context, id } = this.#caller;
     const computer = context.target(planned.node);
     const call = context.history.begin(
@@ -125,10 +125,10 @@ export class ClientBackups {
 
   /** Notifies the node that the backup is abandoned. The message may be lost. */
   #giveUp(
-    call: Call,
+    call: HistoryCall,
     computer: SimComputer,
     requestId: RequestId,
-    code: Extract<NonNullable<Call["facts"]>, { kind: "fault" }>["code"] | null,
+    code: Extract<NonNullable<HistoryCall["facts"]>, { kind: "fault" }>["code"] | null,
   ): void {
     const make: RequestMaker = () => ({ kind: "cancel", requestId });
     this.#caller.context.path.ask(computer, make, () => undefined);

@@ -8,10 +8,10 @@ import { controlDraft } from "../../src/core/entries/control.ts";
 import type { Control } from "../../src/core/entries/entry.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
-import type { Reply, RequestMaker } from "./client-path.ts";
+import type { NodeReply, RequestMaker } from "./client-path.ts";
 import { freshnessOf } from "./client-reads.ts";
-import type { Call, Consistency, Outcome, Question } from "./history.ts";
-import { ATTEMPT_MICROS, type Caller, RETRY_FAULTS } from "./sim-caller.ts";
+import type { CallOutcome, ClientQuestion, Freshness, HistoryCall } from "./history.ts";
+import { ATTEMPT_MICROS, RETRY_FAULTS, type SimCaller } from "./sim-caller.ts";
 
 /** The most requests for one call. */
 const ATTEMPTS_MAX = 12;
@@ -21,25 +21,25 @@ export const FOR_EVER_MS = 1_000_000_000_000;
 type PlannedCommit = Extract<PlannedOperation, { kind: "commit-cursor" }>;
 type PlannedFetch = Extract<PlannedOperation, { kind: "fetch-cursor" }>;
 type PlannedFence = Extract<PlannedOperation, { kind: "fence" }>;
-type FetchQuestion = Extract<Question, { kind: "fetch-cursors" }>;
+type FetchQuestion = Extract<ClientQuestion, { kind: "fetch-cursors" }>;
 
 interface ControlUnderWay {
-  readonly call: Call;
+  readonly call: HistoryCall;
   readonly control: Control;
   readonly conditions: AppendConditions;
   /** An earlier request may have had an effect. */
   isUncertain: boolean;
-  readonly ended: (outcome: Outcome, fault: Fault | null) => void;
+  readonly ended: (outcome: CallOutcome, fault: Fault | null) => void;
 }
 
 export class ClientControls {
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
   /** Where the client expects each cursor; null: it does not exist. */
   readonly #cursors = new Map<string, Offset | null>();
   /** The last fencing token that this client set or tried to set. */
   #token = "";
 
-  constructor(caller: Caller) {
+  constructor(caller: SimCaller) {
     this.#caller = caller;
   }
 
@@ -57,7 +57,7 @@ export class ClientControls {
     const offset = planned.drop ? null : this.#nextOffset(believed);
     const ttlMs = (planned.ttlMs === 0 ? FOR_EVER_MS : planned.ttlMs) + context.nextControl++;
     const guard = planned.guarded ? { expected: believed } : {};
-    const question: Question = { kind: "commit-cursor", name, offset, ttlMs, ...guard };
+    const question: ClientQuestion = { kind: "commit-cursor", name, offset, ttlMs, ...guard };
     this.#begin(question, {
       control: { kind: "cursor", name, offset, ttlMs },
       conditions: planned.guarded ? { expectedCursor: believed } : {},
@@ -91,7 +91,7 @@ export class ClientControls {
   #fetch(
     computer: SimComputer,
     names: readonly string[] | null,
-    consistency: Consistency,
+    consistency: Freshness,
     then: (isAnswered: boolean) => void,
   ): void {
     const { context, id } = this.#caller;
@@ -105,11 +105,11 @@ export class ClientControls {
       const fault = { code: "not-leader", leader: now.leader, address: null } as const;
       return isRefused ? { kind: "refused", fault } : { kind: "read-cursors", requestId, names };
     };
-    const done = (reply: Reply) => then(this.#fetched(call, computer, reply));
+    const done = (reply: NodeReply) => then(this.#fetched(call, computer, reply));
     this.#caller.ask(computer, make, ATTEMPT_MICROS, done, freshnessOf(consistency));
   }
 
-  #fetched(call: Call, { name: node }: SimComputer, reply: Reply): boolean {
+  #fetched(call: HistoryCall, { name: node }: SimComputer, reply: NodeReply): boolean {
     const answer = reply?.answer ?? null;
     if (reply === null || answer === null) this.#caller.finish(call, "unknown", null);
     else if (answer.kind === "cursors") {
@@ -148,7 +148,7 @@ export class ClientControls {
   // ---- both ----
 
   #begin(
-    question: Question,
+    question: ClientQuestion,
     { control, conditions, ended }: Pick<ControlUnderWay, "control" | "conditions" | "ended">,
   ): void {
     const { context, id } = this.#caller;
@@ -193,7 +193,7 @@ export class ClientControls {
       this.#caller.after(this.#caller.drawBackoff(), () => this.#try(underWay));
       return;
     }
-    const outcome: Outcome = underWay.isUncertain ? "unknown" : "fail";
+    const outcome: CallOutcome = underWay.isUncertain ? "unknown" : "fail";
     this.#caller.finish(call, outcome, code === null ? null : { kind: "fault", code });
     underWay.ended(outcome, fault);
   }

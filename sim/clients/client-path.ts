@@ -6,7 +6,7 @@ import type { RequestId, WallMs } from "../../src/core/base/ids.ts";
 import type { Prng } from "../../src/core/base/prng.ts";
 import type { NodeStatus } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { NetworkProfile } from "../plan/plan.ts";
 import { drawExponential } from "../world/exponential.ts";
 import type { Timeline } from "../world/timeline.ts";
@@ -15,15 +15,15 @@ import type { Timeline } from "../world/timeline.ts";
  * An answer with the life and the cluster of the node that gave it; null if the connection broke
  * first.
  */
-export type Reply = {
-  readonly answer: Answer;
+export type NodeReply = {
+  readonly answer: ShortAnswer;
   readonly life: number;
   /** Null if the node has none yet, or if the run has only one cluster. */
   readonly cluster: string | null;
 } | null;
 
 /** The request was refused before it reached the node. */
-export interface Refused {
+export interface RefusedOnPath {
   readonly kind: "refused";
   readonly fault: Fault;
 }
@@ -33,21 +33,21 @@ export type RequestMaker = (
   requestId: RequestId,
   wall: WallMs,
   status: () => NodeStatus,
-) => ClientRequest | Refused;
+) => ShortRequest | RefusedOnPath;
 
 /** A request, and another one that the same life of the node must answer successfully before. */
 interface Asked {
   readonly requestId: RequestId;
   readonly make: RequestMaker;
   readonly first: RequestMaker | null;
-  readonly reply: (reply: Reply) => void;
+  readonly reply: (reply: NodeReply) => void;
 }
 
 interface Waiting {
   readonly computer: SimComputer;
   readonly life: number;
   readonly asked: Asked;
-  readonly request: ClientRequest;
+  readonly request: ShortRequest;
 }
 
 /** How often, in per cent, a request that was answered arrives again. */
@@ -81,7 +81,7 @@ export class ClientPath {
   ask(
     computer: SimComputer,
     make: RequestMaker,
-    reply: (reply: Reply) => void,
+    reply: (reply: NodeReply) => void,
     first: RequestMaker | null = null,
   ): RequestId {
     const requestId = this.#nextRequest++ as RequestId;
@@ -96,7 +96,7 @@ export class ClientPath {
     computer: SimComputer,
     requests: readonly {
       readonly make: RequestMaker;
-      readonly reply: (reply: Reply) => void;
+      readonly reply: (reply: NodeReply) => void;
     }[],
   ): void {
     const asked = requests.map(({ make, reply }) => {
@@ -110,7 +110,7 @@ export class ClientPath {
   }
 
   /** Carries an answer back to the client that waits for it. */
-  answered(computer: SimComputer, answer: Answer): void {
+  answered(computer: SimComputer, answer: ShortAnswer): void {
     const waiting = this.#waiting.get(answer.requestId);
     if (waiting === undefined) return;
     this.#waiting.delete(answer.requestId);
@@ -135,7 +135,7 @@ export class ClientPath {
    * Only requests are repeated that must not take effect again: a guarded commit of a cursor, and a
    * change of members that is complete.
    */
-  #maybeRepeat(computer: SimComputer, request: ClientRequest): void {
+  #maybeRepeat(computer: SimComputer, request: ShortRequest): void {
     const isGuarded = request.kind === "append" && request.expectedCursor !== undefined;
     if (!isGuarded && request.kind !== "change-membership") return;
     if (!this.isRough || this.#profile.duplicatePerMille === 0) return;
@@ -193,7 +193,7 @@ export class ClientPath {
     refuse({ code: "overloaded", what: "mailbox", retryAfterMs: 20 });
   }
 
-  #carryBack(computer: SimComputer, answer: Answer, reply: (reply: Reply) => void): void {
+  #carryBack(computer: SimComputer, answer: ShortAnswer, reply: (reply: NodeReply) => void): void {
     const delay = this.drawDelay();
     const { life, host } = computer;
     const cluster = this.#hasOthers ? (host?.status().founding?.id ?? null) : null;
@@ -213,7 +213,7 @@ export class ClientPath {
 }
 
 /** Nodes write the header of an entry into the bytes of its request, so a copy has its own. */
-function copyOf(request: ClientRequest, requestId: RequestId): ClientRequest {
+function copyOf(request: ShortRequest, requestId: RequestId): ShortRequest {
   if (request.kind !== "append") return { ...request, requestId };
   const { draft } = request;
   return { ...request, requestId, draft: { ...draft, bytes: draft.bytes.slice() } };

@@ -8,9 +8,9 @@ import type { Micros, Offset, RequestId, WallMs } from "../../src/core/base/ids.
 import type { Entry } from "../../src/core/entries/entry.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
-import type { Reply, RequestMaker } from "./client-path.ts";
-import type { Call, Consistency, Question, SeenRecord } from "./history.ts";
-import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
+import type { NodeReply, RequestMaker } from "./client-path.ts";
+import type { ClientQuestion, Freshness, HistoryCall, SeenRecord } from "./history.ts";
+import { ATTEMPT_MICROS, type SimCaller } from "./sim-caller.ts";
 import { recordsIn } from "./sim-packing.ts";
 import { recordIdOf } from "./sim-record.ts";
 
@@ -20,15 +20,15 @@ const READ_BYTES_MAX: readonly number[] = [1, 1500, 16_384, 16_384];
 
 type PlannedRead = Extract<PlannedOperation, { kind: "read" }>;
 type PlannedSeek = Extract<PlannedOperation, { kind: "seek" }>;
-type ReadQuestion = Extract<Question, { kind: "read" }>;
-type SeekQuestion = Extract<Question, { kind: "seek" }>;
+type ReadQuestion = Extract<ClientQuestion, { kind: "read" }>;
+type SeekQuestion = Extract<ClientQuestion, { kind: "seek" }>;
 
 export class ClientReads {
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
   /** How many reads began at a shared time. */
   #sharedAsked = 0;
 
-  constructor(caller: Caller) {
+  constructor(caller: SimCaller) {
     this.#caller = caller;
   }
 
@@ -80,7 +80,7 @@ export class ClientReads {
       const offset = offsetOf(from, now) as Offset;
       return { kind: "fetch", requestId, from: offset, ...time, bytesMax, wait: false };
     };
-    const done = (reply: Reply) => {
+    const done = (reply: NodeReply) => {
       this.#sought(call, computer, reply);
       then();
     };
@@ -103,7 +103,7 @@ export class ClientReads {
     return { kind: "timestamp", timestampMs };
   }
 
-  #sought(call: Call, computer: SimComputer, reply: Reply): void {
+  #sought(call: HistoryCall, computer: SimComputer, reply: NodeReply): void {
     const { from } = call.question as SeekQuestion;
     const fault = reply?.answer.kind === "fault" ? reply.answer.fault : null;
     if (reply !== null && fault !== null && isAtEnd(from, fault)) {
@@ -115,7 +115,7 @@ export class ClientReads {
   }
 
   /** Returns the offset to continue from. */
-  #returned(call: Call, from: Offset, computer: SimComputer, reply: Reply): Offset {
+  #returned(call: HistoryCall, from: Offset, computer: SimComputer, reply: NodeReply): Offset {
     const caller = this.#caller;
     if (reply?.answer.kind !== "fetched") {
       const fault = reply?.answer.kind === "fault" ? reply.answer.fault : null;
@@ -157,7 +157,7 @@ export class ClientReads {
 }
 
 /** What a node has to answer before a read with this consistency. */
-export function freshnessOf(consistency: Consistency): RequestMaker | null {
+export function freshnessOf(consistency: Freshness): RequestMaker | null {
   if (consistency !== "linearizable") return null;
   const within = ATTEMPT_MICROS as Micros;
   return (requestId) => ({ kind: "check-tail", requestId, within });

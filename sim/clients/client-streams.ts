@@ -3,14 +3,14 @@
 // After a refusal the client first finds a node that accepts a few of them.
 
 import { draftOf } from "../../src/core/entries/record-batch.ts";
-import type { Answer } from "../cluster/requests.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
-import type { Reply, RequestMaker } from "./client-path.ts";
-import type { Call, Question, RecordId } from "./history.ts";
-import { ATTEMPT_MICROS, type Caller, RETRY_FAULTS } from "./sim-caller.ts";
+import type { NodeReply, RequestMaker } from "./client-path.ts";
+import type { ClientQuestion, HistoryCall, RecordId } from "./history.ts";
+import { ATTEMPT_MICROS, RETRY_FAULTS, type SimCaller } from "./sim-caller.ts";
 
 type PlannedStream = Extract<PlannedOperation, { kind: "append-stream" }>;
-type AppendQuestion = Extract<Question, { kind: "append" }>;
+type AppendQuestion = Extract<ClientQuestion, { kind: "append" }>;
 
 /** The producer ids of streams begin here, above those of single appends. */
 const PRODUCER_BASE = 1 << 20;
@@ -18,19 +18,19 @@ const PRODUCER_BASE = 1 << 20;
 const BATCHES_AFTER_REFUSAL = 2;
 
 interface InFlight {
-  readonly call: Call;
+  readonly call: HistoryCall;
   readonly question: AppendQuestion;
   readonly bytes: number;
   /** The answer to the last attempt; null while it is not known. */
-  answer: Answer | null;
+  answer: ShortAnswer | null;
 }
 
 export class ClientStreams {
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
   #epoch = 0;
   #sequence = 0;
 
-  constructor(caller: Caller) {
+  constructor(caller: SimCaller) {
     this.#caller = caller;
   }
 
@@ -70,7 +70,7 @@ export class ClientStreams {
     const asked = batches.map((batch) => {
       batch.call.attempts++;
       const held = this.#caller.inSession(this.#maker(batch));
-      const reply = (answered: Reply) => {
+      const reply = (answered: NodeReply) => {
         if (isOver) return;
         held.answered(answered);
         batch.answer = answered?.answer ?? null;

@@ -7,11 +7,11 @@ import type { GroupChange } from "../../src/core/entries/groups.ts";
 import type { GroupInfo } from "../../src/core/ports/client-requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
-import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
+import { ATTEMPT_MICROS, type SimCaller } from "./sim-caller.ts";
 
 type Planned = Extract<PlannedOperation, { kind: "group-admin" }>;
 
-export function administerGroup(caller: Caller, planned: Planned, then: () => void): void {
+export function administerGroup(caller: SimCaller, planned: Planned, then: () => void): void {
   const name = `group-${planned.group}`;
   const names = caller.prng.chance(1, 2) ? null : [name];
   const read: RequestMaker = (requestId) => ({ kind: "read-groups", requestId, names });

@@ -2,26 +2,26 @@
 // ends once it owns all partitions, everything in them is committed, and it is alone in the group.
 
 import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { RequestMaker } from "./client-path.ts";
 import { freshnessOf } from "./client-reads.ts";
-import { GroupMember, namesOf, type PlannedMember } from "./group-member.ts";
-import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
+import { namesOf, type PlannedMember, SimGroupMember } from "./group-member.ts";
+import { ATTEMPT_MICROS, type SimCaller } from "./sim-caller.ts";
 
 const POLL_INTERVAL_MICROS = 150_000;
 
 export class GroupFinisher {
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
   readonly #group: string;
   readonly #topics: readonly string[];
   readonly #isQuiet: () => boolean;
   readonly #planned: PlannedMember;
   /** Null until it joins. */
-  #member: GroupMember | null = null;
+  #member: SimGroupMember | null = null;
   #isDone = false;
 
   /** `isQuiet` says whether no other client can append any more. */
-  constructor(caller: Caller, group: number, topics: readonly number[], isQuiet: () => boolean) {
+  constructor(caller: SimCaller, group: number, topics: readonly number[], isQuiet: () => boolean) {
     this.#caller = caller;
     this.#group = `group-${group}`;
     this.#topics = namesOf(topics);
@@ -44,7 +44,7 @@ export class GroupFinisher {
   }
 
   join(): void {
-    this.#member = new GroupMember(this.#caller, this.#planned, "last", () => {
+    this.#member = new SimGroupMember(this.#caller, this.#planned, "last", () => {
       this.#isDone = true;
     });
     this.#pollLater();
@@ -102,11 +102,11 @@ export class GroupFinisher {
   }
 
   #ask(
-    make: (...of: Parameters<RequestMaker>) => ClientRequest,
-    then: (answer: Answer | null) => void,
+    make: (...of: Parameters<RequestMaker>) => ShortRequest,
+    then: (answer: ShortAnswer | null) => void,
   ) {
     const leader = this.#caller.believedLeader();
-    const answered = (answer: Answer | null) => {
+    const answered = (answer: ShortAnswer | null) => {
       const isLate = answer?.kind === "fault" && answer.fault.code === "deadline-exceeded";
       if (answer === null || isLate) this.#caller.tryAnotherNode();
       else if (answer.kind === "fault") this.#caller.learnFrom(answer.fault);
@@ -124,7 +124,7 @@ export class GroupFinisher {
 }
 
 /** Where the records of each partition end. */
-function endsIn({ topics }: Extract<Answer, { kind: "topics" }>): Map<PartitionId, Offset> {
+function endsIn({ topics }: Extract<ShortAnswer, { kind: "topics" }>): Map<PartitionId, Offset> {
   const partitions = topics.flatMap((topic) => topic.partitions);
   return new Map(partitions.map(({ id, endOffset }) => [id, endOffset]));
 }

@@ -10,8 +10,8 @@ import { controlDraft } from "../../src/core/entries/control.ts";
 import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { takesPart, voterNames } from "../cluster/quorums.ts";
-import type { Answer } from "../cluster/requests.ts";
-import type { PlannedOperation, Target } from "../plan/plan.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
+import type { FaultTarget, PlannedOperation } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { ClientContext } from "./sim-caller.ts";
 import { needsRoom } from "./topic-room.ts";
@@ -70,7 +70,7 @@ interface OperatorTask {
   readonly make: (computer: SimComputer) => RequestMaker;
   readonly attemptMicros: number;
   /** Gets the answer that ended it; null if it was given up. */
-  readonly ended: (answer: Answer | null) => void;
+  readonly ended: (answer: ShortAnswer | null) => void;
   /** Whether the request is given up once no new calls may begin. */
   readonly mayGiveUp?: boolean;
   /** Whether the request is repeated after an attempt with an unknown outcome. Absent: it is. */
@@ -112,7 +112,7 @@ export class Operator {
       const ends = computers.map(({ host }) => host?.status().endOffset ?? 0);
       return trimTo(Math.min(offsetMax, Math.max(...ends)) as Offset);
     };
-    const pollAgain = (answer: Answer | null) => {
+    const pollAgain = (answer: ShortAnswer | null) => {
       const { led } = this.#context.quorums;
       const isFull = (computer: SimComputer) => {
         const isMember = led === null || takesPart(computer, led);
@@ -127,7 +127,7 @@ export class Operator {
       // Clients may still append and fill the disks again.
       else timeline.after(ROOM_POLL_MICROS, () => pollAgain(null));
     };
-    const ended = (answer: Answer | null) => {
+    const ended = (answer: ShortAnswer | null) => {
       timeline.after(ROOM_POLL_MICROS, () => pollAgain(answer));
     };
     this.#try({ make, attemptMicros: TRIM_MICROS, ended, repeats: () => this.#repeatsTrim() });
@@ -283,7 +283,7 @@ export class Operator {
     }
   }
 
-  #nameOf(target: Target): NodeId {
+  #nameOf(target: FaultTarget): NodeId {
     return this.#context.target(target).member;
   }
 
@@ -291,7 +291,7 @@ export class Operator {
 
   #try(task: OperatorTask): void {
     let isOver = false;
-    const once = (answer: Answer | null) => {
+    const once = (answer: ShortAnswer | null) => {
       if (isOver) return;
       isOver = true;
       const isGivenUp = task.mayGiveUp === true && this.#context.isClosing;
@@ -307,7 +307,7 @@ export class Operator {
   }
 
   /** Learns who the leader is. False if the request has to be repeated. */
-  #isFinal(answer: Answer | null): boolean {
+  #isFinal(answer: ShortAnswer | null): boolean {
     if (answer !== null && answer.kind !== "fault") return true;
     const fault = answer?.fault ?? null;
     if (fault !== null && !RETRY_FAULTS.has(fault.code)) return true;

@@ -9,11 +9,11 @@ import type { Prng } from "../../src/core/base/prng.ts";
 import type { Entry } from "../../src/core/entries/entry.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Quorums } from "../cluster/quorums.ts";
-import type { Answer } from "../cluster/requests.ts";
-import type { Target } from "../plan/plan.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
+import type { FaultTarget } from "../plan/plan.ts";
 import type { Timeline } from "../world/timeline.ts";
-import type { ClientPath, Reply, RequestMaker } from "./client-path.ts";
-import type { Call, Facts, History, Outcome, RecordId } from "./history.ts";
+import type { ClientPath, NodeReply, RequestMaker } from "./client-path.ts";
+import type { CallHistory, CallOutcome, Facts, HistoryCall, RecordId } from "./history.ts";
 import type { RecordValues } from "./sim-record.ts";
 
 /** What all clients of a cluster share. */
@@ -26,7 +26,7 @@ export interface ClientContext {
   readonly quorums: Quorums;
   /** Nodes that are no members at the end. No client waits for them. */
   strangers: ReadonlySet<SimComputer>;
-  readonly history: History;
+  readonly history: CallHistory;
   readonly values: RecordValues;
   /** The highest end of the log that any client knows. */
   knownEnd: Offset;
@@ -52,8 +52,8 @@ export interface ClientContext {
   /** Whether an operator would rely on the node: it works, and its disk is intact. */
   isSound(computer: SimComputer): boolean;
   /** The computer that a plan means. */
-  target(target: Target): SimComputer;
-  returned(call: Call): void;
+  target(target: FaultTarget): SimComputer;
+  returned(call: HistoryCall): void;
   /** Called for a record whose bytes no client wrote. */
   altered(entry: Entry, computer: SimComputer): void;
 }
@@ -74,7 +74,7 @@ export const RETRY_FAULTS: ReadonlySet<FaultCode> = new Set([
   "disk-full",
 ]);
 
-export class Caller {
+export class SimCaller {
   readonly id: number;
   readonly context: ClientContext;
   readonly prng: Prng;
@@ -104,12 +104,12 @@ export class Caller {
     computer: SimComputer,
     make: RequestMaker,
     timeout: number,
-    then: (reply: Reply) => void,
+    then: (reply: NodeReply) => void,
     first: RequestMaker | null = null,
   ): RequestId {
     let isOver = false;
     const held = this.inSession(make);
-    const once = (reply: Reply) => {
+    const once = (reply: NodeReply) => {
       if (isOver) return;
       isOver = true;
       held.answered(reply);
@@ -126,7 +126,7 @@ export class Caller {
    * Works like the client library: each answer names the cluster of its node, and the first such
    * name is sent with every later request. Nodes of other clusters refuse it.
    */
-  inSession(make: RequestMaker): { make: RequestMaker; answered: (reply: Reply) => void } {
+  inSession(make: RequestMaker): { make: RequestMaker; answered: (reply: NodeReply) => void } {
     if (!this.context.hasOthers) return { make, answered: () => undefined };
     return {
       make: (requestId, wall, status) => {
@@ -143,7 +143,7 @@ export class Caller {
     };
   }
 
-  #noteCluster(answer: Answer, cluster: string | null): void {
+  #noteCluster(answer: ShortAnswer, cluster: string | null): void {
     if (answer.kind !== "fault" || answer.fault.code !== "other-cluster") {
       this.#cluster ??= cluster;
       if (answer.kind !== "fault") this.#foreign = 0;
@@ -160,8 +160,8 @@ export class Caller {
 
   /** `answeredAs` is the request that was answered; by default the one whose answer is being handled. */
   finish(
-    call: Call,
-    outcome: Outcome,
+    call: HistoryCall,
+    outcome: CallOutcome,
     facts: Facts | null,
     answeredAs: RequestId | null = this.#answered,
   ): void {

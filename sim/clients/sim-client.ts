@@ -6,7 +6,7 @@ import type { Micros, Offset } from "../../src/core/base/ids.ts";
 import type { Prng } from "../../src/core/base/prng.ts";
 import { draftOf } from "../../src/core/entries/record-batch.ts";
 import type { SimComputer } from "../cluster/computer.ts";
-import type { Answer } from "../cluster/requests.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import { isTopicTask } from "../plan/topic-operations.ts";
 import { ClassicMember } from "./classic-member.ts";
@@ -17,13 +17,13 @@ import { ClientReads } from "./client-reads.ts";
 import { ClientStreams } from "./client-streams.ts";
 import { ClientTopics } from "./client-topics.ts";
 import { administerGroup } from "./group-admin.ts";
-import { GroupMember } from "./group-member.ts";
-import type { Call, Facts, Outcome, Question, RecordId } from "./history.ts";
-import { ATTEMPT_MICROS, Caller, type ClientContext, RETRY_FAULTS } from "./sim-caller.ts";
+import { SimGroupMember } from "./group-member.ts";
+import type { CallOutcome, ClientQuestion, Facts, HistoryCall, RecordId } from "./history.ts";
+import { ATTEMPT_MICROS, type ClientContext, RETRY_FAULTS, SimCaller } from "./sim-caller.ts";
 import { copyOf, newRecordOf } from "./sim-record.ts";
 
 type PlannedAppend = Extract<PlannedOperation, { kind: "append" }>;
-type AppendQuestion = Extract<Question, { kind: "append" }>;
+type AppendQuestion = Extract<ClientQuestion, { kind: "append" }>;
 /** An append as the plan describes it. */
 type AppendForm = Pick<
   PlannedAppend,
@@ -32,7 +32,7 @@ type AppendForm = Pick<
 
 export class SimClient {
   readonly #context: ClientContext;
-  readonly #caller: Caller;
+  readonly #caller: SimCaller;
   readonly #reads: ClientReads;
   readonly #controls: ClientControls;
   readonly #streams: ClientStreams;
@@ -45,13 +45,13 @@ export class SimClient {
   #sequence = 0;
   #tails = 0;
   /** The member of a consumer group that this client runs, or ran last. */
-  #member: GroupMember | ClassicMember | null = null;
+  #member: SimGroupMember | ClassicMember | null = null;
   #members = 0;
 
   constructor(id: number, script: readonly PlannedOperation[], context: ClientContext, prng: Prng) {
     this.#script = script;
     this.#context = context;
-    this.#caller = new Caller(id, context, prng);
+    this.#caller = new SimCaller(id, context, prng);
     this.#reads = new ClientReads(this.#caller);
     this.#controls = new ClientControls(this.#caller);
     this.#streams = new ClientStreams(this.#caller);
@@ -152,7 +152,7 @@ export class SimClient {
         return;
       case "group-member": {
         const name = `m${this.#caller.id}-${++this.#members}`;
-        const Member = planned.isClassic === true ? ClassicMember : GroupMember;
+        const Member = planned.isClassic === true ? ClassicMember : SimGroupMember;
         this.#member = new Member(this.#caller, planned, name, then);
         this.#member.live();
         return;
@@ -225,7 +225,7 @@ export class SimClient {
     });
   }
 
-  #appended(append: AppendUnderWay, answer: Extract<Answer, { kind: "appended" }>): void {
+  #appended(append: AppendUnderWay, answer: Extract<ShortAnswer, { kind: "appended" }>): void {
     const { offset, index, term, duplicate } = answer;
     this.#caller.learnEnd(offset + append.question.records.length);
     this.#endAppend(append, "ok", { kind: "appended", offset, index, term, duplicate });
@@ -259,7 +259,7 @@ export class SimClient {
     });
   }
 
-  #endAppend(append: AppendUnderWay, outcome: Outcome, facts: Facts | null): void {
+  #endAppend(append: AppendUnderWay, outcome: CallOutcome, facts: Facts | null): void {
     const { question } = append;
     if (question.producerId !== 0) {
       // After a refusal the next sequence is uncertain. A new epoch starts again from 0.
@@ -302,7 +302,7 @@ export class SimClient {
     this.#tryCheckTail(call, then);
   }
 
-  #tryCheckTail(call: Call, then: () => void): void {
+  #tryCheckTail(call: HistoryCall, then: () => void): void {
     call.attempts++;
     // Every second request goes to a follower, which asks the leader. After many failures the
     // client asks only the leader, because nodes that are no members any more may be passing the
@@ -334,7 +334,7 @@ const COPIES_MAX = 3;
 const ELSEWHERE_MAX = 50;
 
 interface AppendUnderWay {
-  readonly call: Call;
+  readonly call: HistoryCall;
   readonly question: AppendQuestion;
   /** The size of one value. */
   readonly bytes: number;

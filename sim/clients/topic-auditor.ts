@@ -4,7 +4,7 @@
 import type { Offset } from "../../src/core/base/ids.ts";
 import type { TopicInfo, TopicPlace } from "../../src/core/entries/topics.ts";
 import type { SimComputer } from "../cluster/computer.ts";
-import type { Answer } from "../cluster/requests.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
 import { type ClientTopics, endOf } from "./client-topics.ts";
 import type { ClientContext } from "./sim-caller.ts";
 
@@ -70,7 +70,7 @@ function unreadIn({ name, partitions }: TopicInfo): Unread[] {
 }
 
 /** Where to continue. The records may be trimmed meanwhile. */
-function nextOf(answer: Answer | null, { from, endOffset }: Unread): Offset {
+function nextOf(answer: ShortAnswer | null, { from, endOffset }: Unread): Offset {
   if (answer?.kind === "fetched") return answer.nextOffset ?? endOf(answer.entries, from);
   if (answer?.kind !== "fault") return from;
   const { fault } = answer;

@@ -6,7 +6,7 @@ import { Prng } from "../../src/core/base/prng.ts";
 import { controlDraft } from "../../src/core/entries/control.ts";
 import type { Control } from "../../src/core/entries/entry.ts";
 import { Digest } from "../observe/digest.ts";
-import { Observers } from "../observe/observers.ts";
+import { RunObservers } from "../observe/observers.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import { SimNetwork } from "../world/sim-network.ts";
 import { type ComputerParts, membersOf, SimComputer } from "./computer.ts";
@@ -98,7 +98,7 @@ function partsOfCopy({ plan, timeline, store }: FaultParts): ComputerParts {
     prng,
     digest: new Digest(),
     members: membersOf(plan),
-    observers: new Observers([], plan.options.batchBytesMax),
+    observers: new RunObservers([], plan.options.batchBytesMax),
     gossip: null,
     store: store && { plug: (user) => store.plug({ ...user, isOfCopy: true }) },
     machineOf: () => null,

@@ -11,15 +11,15 @@ import type { FoundingTracker } from "../checks/clusters/foundings.ts";
 import { canRepairEachOther } from "../checks/disk/archive-holes.ts";
 import type { ClientPath } from "../clients/client-path.ts";
 import { FinalChanges } from "../clients/final-changes.ts";
-import type { Call, History } from "../clients/history.ts";
+import type { CallHistory, HistoryCall } from "../clients/history.ts";
 import { MemberWalk } from "../clients/member-walk.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
 import { Workload } from "../clients/workload.ts";
-import type { Founding, FoundingLookup } from "../observe/observer.ts";
-import type { Observers } from "../observe/observers.ts";
+import type { FoundingLookup, LogFounding } from "../observe/observer.ts";
+import type { RunObservers } from "../observe/observers.ts";
 import { OLD_CLUSTERS } from "../plan/old-clusters.ts";
-import type { ClusterPlan, Plan, Target } from "../plan/plan.ts";
+import type { ClusterPlan, FaultTarget, Plan } from "../plan/plan.ts";
 import type { SimStore } from "../world/sim-store.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
@@ -36,18 +36,18 @@ export interface ClusterParts {
   readonly plan: Plan;
   readonly clusterPlan: ClusterPlan;
   readonly timeline: Timeline;
-  readonly observers: Observers;
+  readonly observers: RunObservers;
   readonly path: ClientPath;
   /** The computers of all clusters, by place. */
   readonly computers: readonly SimComputer[];
   /** Null if the plan cannot lead to a second log. */
   readonly foundings: FoundingTracker | null;
-  readonly history: History;
+  readonly history: CallHistory;
   readonly store: SimStore | null;
   readonly values: RecordValues;
   readonly prng: Prng;
   readonly isSound: (computer: SimComputer) => boolean;
-  readonly returned: (call: Call) => void;
+  readonly returned: (call: HistoryCall) => void;
   readonly altered: (entry: Entry, computer: SimComputer) => void;
 }
 
@@ -124,7 +124,7 @@ export class SimCluster {
    * The computer that a plan means. "leader" is the leader of the highest term, or else the first
    * node.
    */
-  find(target: Target): SimComputer {
+  find(target: FaultTarget): SimComputer {
     let found = this.computers[0] as SimComputer;
     if (target !== "leader") return this.#parts.computers[target] ?? found;
     let term = -1;
@@ -354,7 +354,7 @@ export class SimCluster {
  */
 function canSpareDisks(
   foundings: FoundingLookup,
-  own: Founding | null,
+  own: LogFounding | null,
   computers: readonly SimComputer[],
   without: readonly SimComputer[],
 ): boolean {

@@ -10,7 +10,7 @@ import { ClientPath } from "../clients/client-path.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
 import { Digest } from "../observe/digest.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
-import { Observers } from "../observe/observers.ts";
+import { RunObservers } from "../observe/observers.ts";
 import { type ClusterPlan, clusterPlansOf, mayFoundAgain, type Plan } from "../plan/plan.ts";
 import { nameOf } from "../world/server.ts";
 import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
@@ -19,14 +19,14 @@ import { SimStore } from "../world/sim-store.ts";
 import type { Timeline } from "../world/timeline.ts";
 import { SimCluster } from "./cluster.ts";
 import { type ComputerParts, type MachineOf, membersOf, SimComputer } from "./computer.ts";
-import { Faults } from "./faults.ts";
+import { ClusterFaults } from "./faults.ts";
 import { Interruptions } from "./interruptions.ts";
 import type { Losses } from "./losses.ts";
 import { NODE_FRAMES } from "./node-frames.ts";
 import { storeOldObjects } from "./old-data.ts";
 import { makeGossipNetwork } from "./sim-discovery.ts";
-import { OffloadSteps } from "./store-faults.ts";
-import { Supervisor } from "./supervisor.ts";
+import { OffloadStepWatch } from "./store-faults.ts";
+import { NodeSupervisor } from "./supervisor.ts";
 
 export interface DatacenterParts {
   readonly stage: Stage;
@@ -43,7 +43,7 @@ export class Datacenter {
   readonly timeline: Timeline;
   readonly losses: Losses;
   readonly digest = new Digest();
-  readonly observers: Observers;
+  readonly observers: RunObservers;
   readonly foundings: FoundingTracker | null;
   readonly network: SimNetwork;
   /** Null in plans without one. */
@@ -52,14 +52,14 @@ export class Datacenter {
   readonly clusters: readonly SimCluster[];
   /** Most plans have only this cluster. */
   readonly first: SimCluster;
-  readonly supervisor: Supervisor;
-  readonly faults: Faults;
+  readonly supervisor: NodeSupervisor;
+  readonly faults: ClusterFaults;
   readonly #parts: DatacenterParts;
   /** Null in plans without discovery. */
   readonly #gossip: SimGossipNetwork | null;
   readonly #clientPath: ClientPath;
   readonly #interruptions: Interruptions;
-  readonly #steps: OffloadSteps | null;
+  readonly #steps: OffloadStepWatch | null;
 
   constructor(parts: DatacenterParts) {
     const { stage, observers, machineOf, values } = parts;
@@ -69,14 +69,16 @@ export class Datacenter {
     this.plan = plan;
     this.timeline = parts.timeline;
     this.losses = parts.losses;
-    this.supervisor = new Supervisor(this.timeline);
+    this.supervisor = new NodeSupervisor(this.timeline);
     this.foundings = mayFoundAgain(plan) ? new FoundingTracker() : null;
     this.#interruptions = new Interruptions((fault) => this.faults.beginSoon(fault));
-    this.#steps = plan.store ? new OffloadSteps((...what) => this.faults.beginSoon(...what)) : null;
+    this.#steps = plan.store
+      ? new OffloadStepWatch((...what) => this.faults.beginSoon(...what))
+      : null;
     const own = [this.losses, this.foundings, this.#interruptions, this.#steps].filter(
       (observer) => observer !== null,
     );
-    this.observers = new Observers([...own, ...observers], BATCH_BYTES_MAX);
+    this.observers = new RunObservers([...own, ...observers], BATCH_BYTES_MAX);
 
     this.network = this.#makeNetwork(prng.fork("sim.network"));
     this.#gossip = this.#makeGossip(prng.fork("sim.gossip-network"));
@@ -94,7 +96,7 @@ export class Datacenter {
       return this.#makeCluster(clusterPlan, values, clusterPrng);
     });
     this.first = this.clusters[0] as SimCluster;
-    this.faults = new Faults(this);
+    this.faults = new ClusterFaults(this);
   }
 
   start(): void {

@@ -10,7 +10,7 @@ import { INDEX_SLOT_BYTES } from "../../src/core/log/format/index-file.ts";
 import { reserveBytesOf } from "../../src/core/node/replica/reserve.ts";
 import { intactEntriesOn } from "../checks/disk/archive-holes.ts";
 import { framesIn, isArchiveFile } from "../checks/disk/archived-frames.ts";
-import type { Observers } from "../observe/observers.ts";
+import type { RunObservers } from "../observe/observers.ts";
 import type { Plan, PlannedFault } from "../plan/plan.ts";
 import type { CommonFaults } from "../world/common-faults.ts";
 import type { PlaceOfRot } from "../world/sim-disk.ts";
@@ -25,7 +25,7 @@ import type { Losses } from "./losses.ts";
 import { fileOf, lostStoreIn } from "./named-files.ts";
 import { hasLostTrim } from "./node-files.ts";
 import { describeSilentLoss, findSilentLoss, type SilentLoss } from "./silent-loss.ts";
-import { hasLostReserve, type Supervisor } from "./supervisor.ts";
+import { hasLostReserve, type NodeSupervisor } from "./supervisor.ts";
 
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
@@ -45,15 +45,15 @@ export interface FaultParts {
   readonly computers: readonly SimComputer[];
   readonly clusters: readonly SimCluster[];
   readonly first: SimCluster;
-  readonly observers: Observers;
-  readonly supervisor: Supervisor;
+  readonly observers: RunObservers;
+  readonly supervisor: NodeSupervisor;
   readonly losses: Losses;
   clusterOf(computer: SimComputer): SimCluster;
 }
 
 export class DiskFaults {
   readonly #parts: FaultParts;
-  readonly #observers: Observers;
+  readonly #observers: RunObservers;
   readonly #common: CommonFaults;
   /** Nodes that are recovering lost entries. */
   readonly #recovering = new Set<SimComputer>();

@@ -5,8 +5,8 @@ import type { DiskOperation } from "../../src/core/base/disk.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import type { CrashPoint } from "../../src/core/ports/crash-points.ts";
 import { MomentDetector } from "../observe/moment-detector.ts";
-import type { Observers } from "../observe/observers.ts";
-import type { Moment, PlannedFault, PlannedOutsider, Target } from "../plan/plan.ts";
+import type { RunObservers } from "../observe/observers.ts";
+import type { CrashMoment, FaultTarget, PlannedFault, PlannedOutsider } from "../plan/plan.ts";
 import { ArmedCrashes } from "../world/armed-crashes.ts";
 import { CommonFaults, isCommon } from "../world/common-faults.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
@@ -36,12 +36,12 @@ type PlannedMoment = Planned<"crash-at-moment">;
 
 type Planned<Kind> = Extract<PlannedFault, { kind: Kind }>;
 
-export class Faults {
+export class ClusterFaults {
   readonly #timeline: Timeline;
   readonly #network: SimNetwork;
   readonly #computers: readonly SimComputer[];
   readonly #first: SimCluster;
-  readonly #observers: Observers;
+  readonly #observers: RunObservers;
   readonly #armed = new ArmedCrashes();
   /** Null if no fault waits for a moment. */
   #moments: MomentDetector | null = null;
@@ -113,7 +113,7 @@ export class Faults {
 
   #reach(
     computer: SimComputer,
-    moment: Moment | null | undefined,
+    moment: CrashMoment | null | undefined,
     seen: PlannedMoment["seen"],
   ): void {
     if (moment === null || moment === undefined) return;
@@ -218,7 +218,7 @@ export class Faults {
   }
 
   /** The computer that a plan means; "leader" is the leader of the first cluster. */
-  find(target: Target): SimComputer {
+  find(target: FaultTarget): SimComputer {
     return this.#first.find(target);
   }
 

@@ -6,7 +6,7 @@ import type { RequestId } from "../../src/core/base/ids.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { PlannedFault } from "../plan/plan.ts";
-import type { Answer, ClientRequest } from "./requests.ts";
+import type { ShortAnswer, ShortRequest } from "./requests.ts";
 
 export type PlannedInterruption = Extract<PlannedFault, { kind: "interrupt" }>;
 
@@ -62,14 +62,14 @@ export class Interruptions implements Observer {
     this.#offered.clear();
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (this.#armed.length === 0) return;
     const kind = kindOf(request);
     if (kind !== null && this.#armed.some((armed) => armed.request === kind))
       this.#offered.set(request.requestId, { node, kind });
   }
 
-  answered(_node: Computer, { requestId }: Answer): void {
+  answered(_node: Computer, { requestId }: ShortAnswer): void {
     this.#offered.delete(requestId);
   }
 
@@ -95,7 +95,7 @@ function isChanging({ raft }: Computer): boolean {
   return raft?.role === "leader" && raft.membership !== raft.committedMembership;
 }
 
-function kindOf(request: ClientRequest): Interrupted | null {
+function kindOf(request: ShortRequest): Interrupted | null {
   switch (request.kind) {
     case "append":
       if (request.draft.kind === "records") return "append";

@@ -7,8 +7,8 @@ import type { ReadableStore } from "../../src/backup/offline/stored-objects.ts";
 import type { RestoredLog } from "../../src/backup/restore.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
-import type { BackupFacts, Call } from "../clients/history.ts";
-import type { Observers } from "../observe/observers.ts";
+import type { BackupFacts, HistoryCall } from "../clients/history.ts";
+import type { RunObservers } from "../observe/observers.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
@@ -35,10 +35,10 @@ export interface ReplacementParts {
   readonly computers: readonly SimComputer[];
   readonly damage: DiskDamage;
   readonly quorums: Quorums;
-  readonly observers: Observers;
+  readonly observers: RunObservers;
   /** Whether other clusters that these nodes have joined can do without their disks. */
   readonly canSpareDisks: (without: readonly SimComputer[]) => boolean;
-  readonly backUp: (computer: SimComputer) => Call;
+  readonly backUp: (computer: SimComputer) => HistoryCall;
   readonly producersMax: number;
   readonly store: ReadableStore | null;
   /** If false, a fault does not wait for the other nodes. */
@@ -48,7 +48,7 @@ export interface ReplacementParts {
 export class Replacements {
   readonly #parts: ReplacementParts;
   readonly #images = new Map<PlannedOlderImage, DiskImage>();
-  readonly #backups = new Map<PlannedFault, Call>();
+  readonly #backups = new Map<PlannedFault, HistoryCall>();
   /** The highest commit index that any node has known. */
   #committed = 0;
   /**

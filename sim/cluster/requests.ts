@@ -20,7 +20,7 @@ export interface ShortFetch extends Omit<node.FetchPart, "topic"> {
   readonly topic?: TopicPlace;
 }
 
-export type ClientRequest = node.ClientRequest | ShortFetch;
+export type ShortRequest = node.ClientRequest | ShortFetch;
 
 type FetchAnswer = Extract<node.Answer, { kind: "fetched-partitions" }>;
 
@@ -37,7 +37,8 @@ export type LongAnswer =
       readonly parts: readonly node.FetchedPart<Entry>[];
     });
 
-export type Answer = LongAnswer | (Fetched & { readonly kind: "fetched" } & node.PartitionEntries);
+export type ShortAnswer =
+  LongAnswer | (Fetched & { readonly kind: "fetched" } & node.PartitionEntries);
 
 /** Short fetches take turns, so that every run reads in all three ways. */
 const JOINS = [{}, { joins: "kafka" }, { joins: "cairn" }] as const;
@@ -78,13 +79,13 @@ export function longFetch({
   kind: _,
   requestId,
   ...part
-}: ShortFetch): Extract<ClientRequest, { kind: "fetch-partitions" }> {
+}: ShortFetch): Extract<ShortRequest, { kind: "fetch-partitions" }> {
   const parts = [{ topic: DEFAULT_PLACE, ...JOINS[requestId % JOINS.length], ...part }];
   return { kind: "fetch-partitions", requestId, parts, bytesMax: part.bytesMax };
 }
 
 /** The answer to a short fetch. */
-export function shortAnswer(given: node.Answer): Answer {
+export function shortAnswer(given: node.Answer): ShortAnswer {
   const answer = splitAnswer(given);
   if (answer.kind !== "fetched-partitions") return answer;
   const { requestId, parts, joined } = answer;

@@ -34,7 +34,7 @@ import type { SimClock } from "../world/sim-clock.ts";
 import { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
 import type { Timeline } from "../world/timeline.ts";
-import type { Answer } from "./requests.ts";
+import type { ShortAnswer } from "./requests.ts";
 
 type PlannedDiscovery = NonNullable<Plan["discovery"]>;
 
@@ -187,7 +187,7 @@ export class SimDiscovery {
   }
 
   /** True if the answer was to a change of members that discovery had asked for. */
-  maybeAnswered(answer: Answer): boolean {
+  maybeAnswered(answer: ShortAnswer): boolean {
     if (answer.requestId !== this.#change) return false;
     this.#change = null;
     const fault = answer.kind === "fault" ? answer.fault : null;

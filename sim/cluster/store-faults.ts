@@ -111,7 +111,7 @@ function harmed(bytes: FrozenBytes, { how }: Planned<"damaged-object">): FrozenB
   return freeze(bytes.map((byte, nth) => (nth === at ? byte ^ 1 : byte)));
 }
 
-export class OffloadSteps implements Observer {
+export class OffloadStepWatch implements Observer {
   readonly #begin: Begin;
   #armed: { readonly fault: Aimed; left: number }[] = [];
   /** The last entry that counted as a step. Each is sent several times. */

@@ -42,7 +42,7 @@ export function explainsStop(
   }
 }
 
-export class Supervisor {
+export class NodeSupervisor {
   readonly #timeline: Timeline;
   /** The wait before a restart, in microseconds. */
   readonly #waits = new Map<SimComputer, number>();

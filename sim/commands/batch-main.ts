@@ -9,7 +9,7 @@ import {
   runsByMark,
 } from "../checks/non-vacuity.ts";
 import { describeMarkTable, describeViolation } from "../observe/report.ts";
-import type { Profile } from "../plan/profiles.ts";
+import type { FaultProfile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import { EXIT_CODES, type RunReport } from "../run.ts";
 import { type BatchResult, type BatchWatcher, runBatch } from "./batch.ts";
@@ -25,7 +25,7 @@ interface Options {
   readonly shrink: number;
   readonly from: number;
   readonly jobs: number;
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
   readonly check?: boolean;
   readonly verbose?: boolean;
   readonly json?: boolean;
@@ -193,7 +193,12 @@ function remark(line: string, { json }: Options, print: Print): void {
 const FAILURES_NAMED_MAX = 20;
 
 /** Profiles whose runs need not meet the faults that other batches must meet. */
-const WITHOUT_DANGERS: ReadonlySet<Profile> = new Set(["calm", "discovery", "operator", "fuzzers"]);
+const WITHOUT_DANGERS: ReadonlySet<FaultProfile> = new Set([
+  "calm",
+  "discovery",
+  "operator",
+  "fuzzers",
+]);
 
 /** Why the batch proves too little; null if it proves enough. */
 function whyTooWeak(timed: readonly TimedReport[], { profile }: Options): string | null {

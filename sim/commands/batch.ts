@@ -1,7 +1,7 @@
 // Runs many seeds in worker processes, and returns their reports in the order of the seeds.
 
 import type { Violation } from "../observe/observer.ts";
-import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile } from "../plan/profiles.ts";
 import { runSeeds, violationOf } from "./seed-pool.ts";
 import { SEED_WORKER, type TimedReport } from "./seed-worker.ts";
 
@@ -35,7 +35,7 @@ export async function runBatch(
   seeds: readonly string[],
   jobs: number,
   watcher: BatchWatcher,
-  profile: Profile = DEFAULT_PROFILE,
+  profile: FaultProfile = DEFAULT_PROFILE,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<BatchResult> {
   const reports = new Map<string, TimedReport>();

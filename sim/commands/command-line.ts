@@ -6,7 +6,7 @@ import { watchRepeatedFlags } from "../../src/terminal/repeated-flags.ts";
 import { readText } from "../../src/terminal/text-file.ts";
 
 import { BadPlan, decodePlan, type Plan } from "../plan/plan.ts";
-import { PROFILES, type Profile } from "../plan/profiles.ts";
+import { type FaultProfile, PROFILES } from "../plan/profiles.ts";
 import { EXIT_USAGE } from "../run.ts";
 import { planFileOf } from "./scenarios.ts";
 
@@ -36,7 +36,7 @@ function endAtClosedPipe(error: NodeJS.ErrnoException): void {
 }
 
 /** An argument, or a file that it names, cannot be used. */
-export class UsageError extends Error {}
+export class BadArgument extends Error {}
 
 /** Progress is shown only after this time. */
 export const PROGRESS_AFTER_MS = 2000;
@@ -59,11 +59,11 @@ export async function runCommand(
     const repeatedFlags = watchRepeatedFlags(command);
     command.parse([...args], { from: "user" });
     const [repeated] = repeatedFlags();
-    if (repeated !== undefined) throw new UsageError(`${repeated}: can be given only once`);
+    if (repeated !== undefined) throw new BadArgument(`${repeated}: can be given only once`);
     return await run();
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;
-    if (!(error instanceof UsageError)) throw error;
+    if (!(error instanceof BadArgument)) throw error;
     complain(`error: ${error.message}`);
     return EXIT_USAGE;
   }
@@ -75,7 +75,7 @@ function refuseFlagsOfNpm(): void {
   if (script !== "sim" && script !== "sim:coverage") return;
   for (const flag of ["seed", "seeds", "plan", "profile", "mutant", "replay"])
     if (process.env[`npm_config_${flag}`] !== undefined)
-      throw new UsageError(
+      throw new BadArgument(
         `npm has taken --${flag} for itself. Put -- before it: npm run ${script} -- --${flag} ...`,
       );
 }
@@ -85,12 +85,12 @@ export function readPlan(file: string): Plan {
   try {
     text = readText(planFileOf(file), "--plan");
   } catch (error) {
-    throw new UsageError((error as Error).message);
+    throw new BadArgument((error as Error).message);
   }
   try {
     return decodePlan(text);
   } catch (error) {
-    if (error instanceof BadPlan) throw new UsageError(`--plan ${file}:\n${error.message}`);
+    if (error instanceof BadPlan) throw new BadArgument(`--plan ${file}:\n${error.message}`);
     throw error;
   }
 }
@@ -100,7 +100,7 @@ export function parseSeed(text: string): string {
   throw new InvalidArgumentError("A seed is a word of letters and digits.");
 }
 
-export function parseProfile(text: string): Profile {
+export function parseProfile(text: string): FaultProfile {
   const found = PROFILES.find((profile) => profile === text);
   if (found !== undefined) return found;
   throw new InvalidArgumentError(`Expected one of ${PROFILES.join(", ")}.`);

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { programFile } from "../../src/adapters/project-files.ts";
 import type { Taped } from "../observe/digest-tape.ts";
 import type { Plan } from "../plan/plan.ts";
-import type { Profile } from "../plan/profiles.ts";
+import type { FaultProfile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import { type Print, readPlan } from "./command-line.ts";
 import { compareRuns, describeCompared, type TapedRun, tapedHere } from "./determinism.ts";
@@ -21,17 +21,17 @@ const SAMPLE_MAX = 5;
 const TAPE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** A seed of a profile, or a plan file. */
-export type Checked =
-  { readonly seed: string; readonly profile: Profile } | { readonly file: string };
+export type CheckedRun =
+  { readonly seed: string; readonly profile: FaultProfile } | { readonly file: string };
 
 /** How another process differs from this one. */
-export interface Environment {
+export interface ProcessVariant {
   readonly name: string;
   readonly flags: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
 }
 
-export const ENVIRONMENTS: readonly Environment[] = [
+export const ENVIRONMENTS: readonly ProcessVariant[] = [
   {
     name: "far east, Turkish",
     flags: ["--hash-seed=12345"],
@@ -45,14 +45,17 @@ export const ENVIRONMENTS: readonly Environment[] = [
 ];
 
 interface Task {
-  readonly checked: Checked;
+  readonly checked: CheckedRun;
   readonly window: number | null;
 }
 
 const PROGRAM = fileURLToPath(programFile("determinism-main"));
 
 /** Runs it in another process. */
-export function tapedElsewhere(checked: Checked, { flags, variables }: Environment): TapedRun {
+export function tapedElsewhere(
+  checked: CheckedRun,
+  { flags, variables }: ProcessVariant,
+): TapedRun {
   return (window) => {
     const task: Task = { checked, window };
     const run = spawnSync(process.execPath, [...flags, PROGRAM, JSON.stringify(task)], {
@@ -71,8 +74,8 @@ export function tapedElsewhere(checked: Checked, { flags, variables }: Environme
  */
 export async function checkPlan(
   name: string,
-  checked: Checked,
-  environments: readonly Environment[],
+  checked: CheckedRun,
+  environments: readonly ProcessVariant[],
   print: Print,
 ): Promise<boolean> {
   const again = tapedHere(planOf(checked));
@@ -103,17 +106,17 @@ export function sampleOf(seeds: readonly string[]): string[] {
 /** Checks a sample of a batch, each seed in one other process. Returns whether all agree. */
 export async function checkSample(
   seeds: readonly string[],
-  profile: Profile,
+  profile: FaultProfile,
   print: Print,
 ): Promise<boolean> {
   for (const [at, seed] of sampleOf(seeds).entries()) {
-    const elsewhere = ENVIRONMENTS[at % ENVIRONMENTS.length] as Environment;
+    const elsewhere = ENVIRONMENTS[at % ENVIRONMENTS.length] as ProcessVariant;
     if (!(await checkPlan(`seed ${seed}`, { seed, profile }, [elsewhere], print))) return false;
   }
   return true;
 }
 
-function planOf(checked: Checked): Plan {
+function planOf(checked: CheckedRun): Plan {
   return "file" in checked ? readPlan(checked.file) : drawSeed(checked.seed, checked.profile);
 }
 

@@ -12,7 +12,7 @@ import type { Violation } from "../observe/observer.ts";
 import { describeViolation } from "../observe/report.ts";
 import { type Plan, planOf } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
-import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import type { RunReport } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
@@ -41,10 +41,10 @@ export interface NamedRun {
   /** The bug that this build has. */
   readonly mutant?: string | undefined;
   /** What its plan was drawn from, unless the plan was written or shrunk. */
-  readonly drawn?: { readonly seed: string; readonly profile: Profile } | undefined;
+  readonly drawn?: { readonly seed: string; readonly profile: FaultProfile } | undefined;
 }
 
-export function seedRun(seed: string, profile: Profile): NamedRun {
+export function seedRun(seed: string, profile: FaultProfile): NamedRun {
   return {
     plan: drawSeed(seed, profile),
     name: `seed ${seed}`,
@@ -54,7 +54,7 @@ export function seedRun(seed: string, profile: Profile): NamedRun {
 }
 
 /** The flag that repeats a profile. */
-export function flagOf(profile: Profile): string {
+export function flagOf(profile: FaultProfile): string {
   return profile === DEFAULT_PROFILE ? "" : ` --profile ${profile}`;
 }
 

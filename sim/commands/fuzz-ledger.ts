@@ -12,13 +12,13 @@ import {
 } from "node:fs";
 import path from "node:path";
 
-import type { Profile } from "../plan/profiles.ts";
+import type { FaultProfile } from "../plan/profiles.ts";
 
 /** One seed of one build. */
 export interface LedgerRow {
   /** Identifies the sources; see `hashSources`. */
   readonly build: string;
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
   readonly seed: string;
   /** The fingerprint of the failure; null for a seed that passed. */
   readonly failure: string | null;
@@ -33,7 +33,7 @@ const HEAD: Head = { format: 1 };
 export class FuzzLedger {
   readonly file: string;
   readonly #build: string;
-  readonly #profile: Profile;
+  readonly #profile: FaultProfile;
   /** Seeds that this build has run. */
   readonly #run = new Set<string>();
   /** Seeds that failed with another build, and that this one has not run. */
@@ -43,7 +43,7 @@ export class FuzzLedger {
   /**
    * Reads the file if it exists, and drops rows that are not needed any more. Throws if it cannot.
    */
-  constructor(file: string, build: string, profile: Profile, from: number | null) {
+  constructor(file: string, build: string, profile: FaultProfile, from: number | null) {
     this.file = file;
     this.#build = build;
     this.#profile = profile;

@@ -4,7 +4,7 @@
 import { plural } from "../../src/core/base/encoding/counts.ts";
 import { describeEmptyRuns, describeMissedMarks } from "../checks/non-vacuity.ts";
 import { describeMarkTable } from "../observe/report.ts";
-import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile } from "../plan/profiles.ts";
 import { EXIT_CODES } from "../run.ts";
 import type { FailureGroup, FuzzResults } from "./fuzz-results.ts";
 
@@ -58,7 +58,7 @@ function clock(ms: number): string {
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
 }
 
-export function describeFuzz(tally: FuzzResults, wallMs: number, profile: Profile): string[] {
+export function describeFuzz(tally: FuzzResults, wallMs: number, profile: FaultProfile): string[] {
   const lines = [`${describePace(tally, wallMs)}, in ${clock(wallMs)}`];
   lines.push("runs that reached:", ...describeMarkTable([...tally.marks]));
   for (const group of tally.groups.values()) lines.push(...describeGroup(group, profile));
@@ -68,7 +68,7 @@ export function describeFuzz(tally: FuzzResults, wallMs: number, profile: Profil
 /** The exit code and the last line. `canaryWhy` is the reason if the run proves nothing. */
 export function judgeFuzz(
   tally: FuzzResults,
-  profile: Profile,
+  profile: FaultProfile,
   canaryWhy: string | null,
   isInterrupted: boolean,
 ): { readonly code: number; readonly text: string } {
@@ -89,7 +89,7 @@ export function judgeFuzz(
   return { code: 0, text: `PASS ${seeds}, no failing seed` };
 }
 
-function describeGroup(group: FailureGroup, profile: Profile): string[] {
+function describeGroup(group: FailureGroup, profile: FaultProfile): string[] {
   const { verdict, property, facts, seeds } = group;
   const named = seeds.slice(0, SEEDS_NAMED_MAX).join(", ");
   const more = seeds.length > SEEDS_NAMED_MAX ? ", ..." : "";
@@ -106,7 +106,7 @@ function describeGroup(group: FailureGroup, profile: Profile): string[] {
 export function encodeJunit(
   tally: FuzzResults,
   canary: { readonly name: string; readonly why: string | null; readonly wallMs: number },
-  profile: Profile,
+  profile: FaultProfile,
   wallMs: number,
 ): string {
   const cases = tally.rows.map(({ seed, wallMs: seedMs, failure }) => {

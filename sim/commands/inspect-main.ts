@@ -11,7 +11,7 @@ import { describeViolation } from "../observe/report.ts";
 import { formOf, traceInto } from "../observe/trace-file.ts";
 import type { Plan } from "../plan/plan.ts";
 import { EXIT_CODES } from "../run.ts";
-import { type Print, UsageError } from "./command-line.ts";
+import { BadArgument, type Print } from "./command-line.ts";
 
 /** The size of each write. */
 const PIECE_CHARS = 65_536;
@@ -38,7 +38,7 @@ export async function diffWithout(plan: Plan, which: string, print: Print): Prom
   try {
     without = withoutFault(plan, which);
   } catch (error) {
-    if (error instanceof NoSuchFault) throw new UsageError(error.message);
+    if (error instanceof NoSuchFault) throw new BadArgument(error.message);
     throw error;
   }
   print(`without  ${JSON.stringify(without.left)}`);

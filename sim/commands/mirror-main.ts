@@ -1,27 +1,27 @@
 // `npm run sim -- mirror`: runs seeds of the mirror between two clusters, or tells the story of one.
 
 import { Command, Option } from "commander";
-import { drawMirrorPlan, SCENE_NAMES, type Scene } from "../mirror/mirror-plan.ts";
+import { drawMirrorPlan, type MirrorScene, SCENE_NAMES } from "../mirror/mirror-plan.ts";
 import { type MirrorReport, runMirrorPlan } from "../mirror/mirror-run.ts";
 import { SITUATIONS } from "../mirror/situations.ts";
 import { describeViolation } from "../observe/report.ts";
 import { EXIT_CODES } from "../run.ts";
 import { BatchProgress } from "./batch-progress.ts";
 import {
+  BadArgument,
   type Print,
   parseCount,
   parseSeed,
   parseWhole,
   runCommand,
   SIM_COMMAND,
-  UsageError,
 } from "./command-line.ts";
 
 interface Options {
   readonly seed?: string;
   readonly seeds?: number;
   readonly from?: number;
-  readonly scene?: Scene;
+  readonly scene?: MirrorScene;
 }
 
 /** A batch of this size must reach every situation. */
@@ -42,11 +42,15 @@ export function mirrorMain(args: readonly string[], print: Print): Promise<numbe
     if (seed === undefined && seeds !== undefined) return runSeeds(seeds, from ?? 1, scene, print);
     if (seed !== undefined && seeds === undefined && from === undefined)
       return tellSeed(seed, scene, print);
-    throw new UsageError("give either --seed, or --seeds and perhaps --from");
+    throw new BadArgument("give either --seed, or --seeds and perhaps --from");
   });
 }
 
-async function tellSeed(seed: string, scene: Scene | undefined, print: Print): Promise<number> {
+async function tellSeed(
+  seed: string,
+  scene: MirrorScene | undefined,
+  print: Print,
+): Promise<number> {
   const plan = drawMirrorPlan(seed, scene);
   const { steps: _, ...setup } = plan;
   const report = await runMirrorPlan(plan);
@@ -59,7 +63,7 @@ async function tellSeed(seed: string, scene: Scene | undefined, print: Print): P
 async function runSeeds(
   count: number,
   from: number,
-  scene: Scene | undefined,
+  scene: MirrorScene | undefined,
   print: Print,
 ): Promise<number> {
   const progress = new BatchProgress(count, "seed");

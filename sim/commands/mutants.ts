@@ -1,6 +1,6 @@
 // Loads the mutants, which are in the repository (test/suites/mutants) but not in the package.
 
-import { UsageError } from "./command-line.ts";
+import { BadArgument } from "./command-line.ts";
 
 export async function importMutants(): Promise<Mutants> {
   try {
@@ -13,7 +13,7 @@ export async function importMutants(): Promise<Mutants> {
     return { ...run, ...catalogue, ...build, ...plans };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw error;
-    throw new UsageError(
+    throw new BadArgument(
       "mutants need a clone of the repository, because the package does not contain them",
     );
   }

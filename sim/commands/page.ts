@@ -20,9 +20,9 @@ import type { VerdictName } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { describeOmitted } from "../tools/page/engine.ts";
 import { describeEnding } from "../tools/page/story/ending.ts";
-import type { Timeline } from "../tools/page/timeline.ts";
+import type { RunTimeline } from "../tools/page/timeline.ts";
 import { TimelineRecorder } from "../tools/page/timeline-recorder.ts";
-import { SIM_COMMAND, UsageError } from "./command-line.ts";
+import { BadArgument, SIM_COMMAND } from "./command-line.ts";
 import type { NamedRun } from "./failure.ts";
 
 const PAGE = fileURLToPath(projectFile("dist/sim/tools/page/page.html"));
@@ -30,14 +30,14 @@ const PAGE = fileURLToPath(projectFile("dist/sim/tools/page/page.html"));
 const BUILDER = projectFile("scripts/page.mjs");
 
 /** A page that is yet to be written. It carries its text, because a mutant's build has none. */
-export interface PageFile {
+export interface PendingPage {
   readonly file: string;
   readonly html: string;
 }
 
 export interface ViewFiles {
   readonly draw?: string | undefined;
-  readonly pageFile?: PageFile | undefined;
+  readonly pageFile?: PendingPage | undefined;
 }
 
 /** Makes the folder of an output file. Throws UsageError if the file cannot be written. */
@@ -49,18 +49,18 @@ export function prepareOutput(flag: string, file: string): void {
     if (found?.isDirectory() === true || file.endsWith("/")) throw new Error("it is a directory");
     accessSync(found === undefined ? folder : file, constants.W_OK);
   } catch (error) {
-    throw new UsageError(`${flag}: cannot write ${file}: ${(error as Error).message}`);
+    throw new BadArgument(`${flag}: cannot write ${file}: ${(error as Error).message}`);
   }
 }
 
 /** Checks the file and loads the empty page. */
-export async function preparePage(file: string): Promise<PageFile> {
+export async function preparePage(file: string): Promise<PendingPage> {
   prepareOutput("--page", file);
   if (existsSync(BUILDER)) {
     const { buildPage } = (await import(BUILDER.href)) as { buildPage: () => Promise<string> };
     await buildPage();
   }
-  if (!existsSync(PAGE)) throw new UsageError("--page: this copy was built without the page");
+  if (!existsSync(PAGE)) throw new BadArgument("--page: this copy was built without the page");
   return { file, html: readFileSync(PAGE, "utf8") };
 }
 
@@ -92,12 +92,12 @@ export async function writeViews(
 }
 
 /** Writes a page that shows a run as it was. The page cannot run it again. */
-export function writeTimeline(page: PageFile, timeline: Timeline): void {
+export function writeTimeline(page: PendingPage, timeline: RunTimeline): void {
   const text = JSON.stringify({ ...timeline, logs: [...timeline.logs] });
   write(page, ' id="timeline">', text.replaceAll("<", "\\u003c"));
 }
 
-function write({ file, html }: PageFile, after: string, text: string): void {
+function write({ file, html }: PendingPage, after: string, text: string): void {
   const command = `<html data-command="${encodeURIComponent(SIM_COMMAND)}"`;
   writeFileSync(
     file,

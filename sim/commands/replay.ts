@@ -15,7 +15,7 @@ import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { Node } from "../../src/core/node/node.ts";
 
-export interface Replayed {
+export interface RecordingReplay {
   readonly turns: number;
   readonly events: number;
   readonly outputBytes: number;
@@ -33,7 +33,7 @@ export interface Difference {
 }
 
 /** Replays a recording on a new node, up to the first output that differs. */
-export function replayRecording(recording: Recording): Replayed {
+export function replayRecording(recording: Recording): RecordingReplay {
   const node = new Node(recording.options, new Prng(recording.seed), null, null, REAL_PACKING);
   let events = 0;
   let outputBytes = 0;
@@ -88,7 +88,7 @@ function recordingsIn(directory: string): string[] {
   }
 }
 
-function describe(name: string, recording: Recording, replayed: Replayed): string {
+function describe(name: string, recording: Recording, replayed: RecordingReplay): string {
   const { turns, events, outputBytes, digest, difference } = replayed;
   const node = `${name}: node ${recording.options.name}`;
   const cut = recording.cutBytes > 0 ? `, ${recording.cutBytes} bytes cut off by a crash` : "";

@@ -2,7 +2,7 @@
 // A weight only says how often a row is tried. It is left out if it conflicts with an earlier one.
 
 import { fuzzersOf, type Plan } from "../plan/plan.ts";
-import type { Profile } from "../plan/profiles.ts";
+import type { FaultProfile } from "../plan/profiles.ts";
 import { type RowName, WEIGHTS, weightOf } from "../plan/table.ts";
 
 /** Independent rows that should meet this often miss each other once in a thousand batches. */
@@ -16,7 +16,10 @@ export function rowsOf(plan: Plan): string[] {
 }
 
 /** `plans` has the rows of each plan. */
-export function describeRows(plans: readonly (readonly string[])[], profile: Profile): string[] {
+export function describeRows(
+  plans: readonly (readonly string[])[],
+  profile: FaultProfile,
+): string[] {
   const rows = (Object.keys(WEIGHTS) as RowName[])
     .filter((name) => weightOf(name, profile) > 0)
     .map((name) => {

@@ -4,7 +4,7 @@
 import { fileURLToPath } from "node:url";
 import { programFile } from "../../src/adapters/project-files.ts";
 import { watchForHangs } from "../explain/hang-watch.ts";
-import type { Profile } from "../plan/profiles.ts";
+import type { FaultProfile } from "../plan/profiles.ts";
 import { hasPrograms } from "../plan/programs.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import type { RunReport } from "../run.ts";
@@ -26,7 +26,7 @@ export interface TimedReport {
 /** A seed to run. */
 export interface SeedOfProfile {
   readonly seed: string;
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
 }
 
 async function runSeed({ seed, profile }: SeedOfProfile): Promise<TimedReport> {

@@ -10,13 +10,14 @@ import { withSourceLines } from "../explain/stacks.ts";
 import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
-import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { type RunPlan, sizeOf } from "../shrink/shrink-failure.ts";
 import { type Shrinking, shrinkInTime } from "../shrink/shrink-time.ts";
 import {
+  BadArgument,
   PROGRESS_AFTER_MS,
   type Print,
   parseCount,
@@ -25,14 +26,13 @@ import {
   readPlan,
   runCommand,
   SIM_COMMAND,
-  UsageError,
 } from "./command-line.ts";
 import { flagOf, unlessItHangs } from "./failure.ts";
 import { importMutants } from "./mutants.ts";
 
 interface Options {
   readonly seed?: string;
-  readonly profile?: Profile;
+  readonly profile?: FaultProfile;
   readonly plan?: string;
   readonly mutant?: string;
   readonly out?: string;
@@ -46,13 +46,13 @@ export async function shrinkMain(args: readonly string[], print: Print): Promise
   return runCommand(command, args, print, async () => {
     const options = command.opts<Options>();
     if (options.seed !== undefined && options.plan !== undefined)
-      throw new UsageError("choose one of --seed and --plan");
+      throw new BadArgument("choose one of --seed and --plan");
     if (options.profile !== undefined && options.seed === undefined)
-      throw new UsageError("--profile works only with --seed");
+      throw new BadArgument("--profile works only with --seed");
     if (options.mutant !== undefined) return shrinkMutant(options.mutant, options, print);
     const plan = originalOf(options);
     if (plan === null)
-      throw new UsageError("choose what to shrink with --seed, --plan or --mutant");
+      throw new BadArgument("choose what to shrink with --seed, --plan or --mutant");
     return shrinkOne(plan, nameOf(options), runPlanAsync, options, print);
   });
 }

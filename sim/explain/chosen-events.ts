@@ -13,7 +13,7 @@ export interface PastEvent extends Pick<FormattedEvent, "kind" | "what" | "value
 }
 
 /** A time that matters for a failure. */
-export interface Moment {
+export interface KeyMoment {
   readonly at: number;
   /** The line that marks it among the events. */
   readonly label: string;
@@ -90,7 +90,7 @@ export function describeChosenEvents(
   all: readonly PastEvent[],
   nodes: readonly string[],
   facts: readonly string[],
-  moments: readonly Moment[],
+  moments: readonly KeyMoment[],
   describe: (event: PastEvent) => string,
 ): string[] {
   const events = withoutDoneSubmits(all.filter((event) => concerns(event, nodes)));
@@ -127,7 +127,7 @@ export function describeChosenEvents(
 
 function chooseAround(
   events: readonly PastEvent[],
-  { at, isEnd }: Moment,
+  { at, isEnd }: KeyMoment,
   share: number,
 ): [PastEvent, number][] {
   const byLayer = Map.groupBy(events, ({ kind }) => LAYERS.find(({ kinds }) => kinds.test(kind)));
@@ -186,7 +186,7 @@ function chooseRelated(
  */
 function findExchanges(
   events: readonly PastEvent[],
-  { at, facts }: Moment,
+  { at, facts }: KeyMoment,
 ): [answer: PastEvent, ...request: PastEvent[]][] {
   const names = findNames(facts);
   return Object.keys(REQUEST_KINDS).flatMap((kind) => {

@@ -13,7 +13,12 @@ import { Trace } from "../observe/trace.ts";
 import { WorkFormatter } from "../observe/work-formatter.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
-import { describeChosenEvents, type Moment, type PastEvent, PastEvents } from "./chosen-events.ts";
+import {
+  describeChosenEvents,
+  type KeyMoment,
+  type PastEvent,
+  PastEvents,
+} from "./chosen-events.ts";
 import { findInstants, findRecords, nodesNamed } from "./fact-references.ts";
 import { callsOfFuzzer } from "./fuzzer-calls.ts";
 import { withSourceLines } from "./stacks.ts";
@@ -95,8 +100,8 @@ export class Explanation {
   }
 
   /** The instants that the facts name, and the end, unless a check only looked back from there. */
-  #findMoments(violation: Violation, isStuck: boolean, appends: readonly PastEvent[]): Moment[] {
-    const mark = (at: number, what: string, isEnd = false): Moment => {
+  #findMoments(violation: Violation, isStuck: boolean, appends: readonly PastEvent[]): KeyMoment[] {
+    const mark = (at: number, what: string, isEnd = false): KeyMoment => {
       const own = violation.facts.filter((fact) => fact.includes(describeInstant(at)));
       const facts = own.length > 0 ? own : violation.facts;
       return { at, label: `${describeInstant(at)}: ${what}`, facts, isEnd };

@@ -5,15 +5,15 @@ import type { MirrorClock } from "../../src/mirror/clock.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import type { MirrorNotice, MirrorOptions } from "../../src/mirror/session.ts";
 import { MirrorError, type MirrorRefusal, type SideName } from "../../src/mirror/side.ts";
-import type { Environment } from "../programs/program-host.ts";
-import type { Line } from "../programs/sim-channel.ts";
-import { CURRENT, Process } from "../tools/app/process.ts";
+import type { ProgramEnvironment } from "../programs/program-host.ts";
+import type { ProcessLine } from "../programs/sim-channel.ts";
+import { AppProcess, CURRENT } from "../tools/app/process.ts";
 import { pointBefore } from "../tools/app/requests.ts";
 import { type InstanceFault, POLL_MS } from "./mirror-plan.ts";
 import type { Witness } from "./situations.ts";
 
 export interface InstancePorts extends Witness {
-  readonly environment: Environment;
+  readonly environment: ProgramEnvironment;
   readonly addresses: Readonly<Record<SideName, readonly string[]>>;
   readonly options: Pick<MirrorOptions, "topics" | "name" | "skipGaps">;
   noticed(notice: MirrorNotice, isStop: boolean): void;
@@ -22,7 +22,7 @@ export interface InstancePorts extends Witness {
 }
 
 /** The context in which a late request reaches its server. */
-export class LateRequest extends Process {}
+export class LateRequest extends AppProcess {}
 
 const TIMEOUTS = { attemptTimeoutMs: 700, timeoutMs: 4000 };
 const SILENCE_MS = 3000;
@@ -39,13 +39,13 @@ const STOPS: Readonly<Record<MirrorRefusal, true>> = {
   "no-match": true,
 };
 
-export class Instance {
+export class MirrorInstance {
   /** The topics that its present or last life has stopped. */
   readonly stopped: Set<string> = new Set();
   readonly #name: string;
   readonly #follow: boolean;
   readonly #ports: InstancePorts;
-  #process: Process | null = null;
+  #process: AppProcess | null = null;
   #waiting: { readonly fault: InstanceFault; left: number }[] = [];
   #isOver = false;
   /** When the last fault that has struck is over. */
@@ -69,7 +69,7 @@ export class Instance {
   /** Resolves with the mirror's errors by topic, or with the one that ended it. Never if it crashes. */
   runOnce(): Promise<ReadonlyMap<string, MirrorError> | MirrorError> {
     const { environment, addresses, options } = this.#ports;
-    const process = this.#makeProcess(Process);
+    const process = this.#makeProcess(AppProcess);
     const line = this.#makeLine(process);
     const connect = (side: SideName) =>
       environment.connect({ ...TIMEOUTS, addresses: addresses[side] }, line);
@@ -132,7 +132,7 @@ export class Instance {
     this.#ports.noticed(notice, isStop);
   }
 
-  #makeProcess(Kind: typeof Process): Process {
+  #makeProcess(Kind: typeof AppProcess): AppProcess {
     const { loop } = this.#ports.environment;
     return new Kind(this.#name, {
       loop,
@@ -144,7 +144,7 @@ export class Instance {
   }
 
   /** Its alarms ring only while the process runs. */
-  #makeClock(process: Process): MirrorClock {
+  #makeClock(process: AppProcess): MirrorClock {
     const { loop, stage } = this.#ports.environment;
     return {
       now: () => stage.now / 1000,
@@ -160,10 +160,10 @@ export class Instance {
   }
 
   /** The process's way to the clusters, on which faults wait for their requests. */
-  #makeLine(process: Process): Line {
+  #makeLine(process: AppProcess): ProcessLine {
     /** The calls whose request is late. Their cancellation is lost. */
     const late = new WeakSet<object>();
-    const send: Line["send"] = (request, transmit, call) => {
+    const send: ProcessLine["send"] = (request, transmit, call) => {
       if (late.has(call) || process.isDead) return;
       const fault = this.#takeDue(pointBefore(request));
       if (fault === undefined) return process.run(transmit);

@@ -26,7 +26,7 @@ export interface InstanceFault {
 export type Write = "append" | "commit" | "abort" | "delete-keys";
 type TopicStep = Write | "trim" | "grow" | "keep-tombstones" | "other-writer";
 
-export type Step =
+export type MirrorStep =
   | InstanceFault
   | { readonly kind: TopicStep; readonly topic: string; readonly count: number }
   | { readonly kind: "delete-topic"; readonly topic: string; readonly side: SideName }
@@ -45,7 +45,7 @@ export interface MirrorPlan {
   readonly instances: readonly { readonly follow: boolean }[];
   readonly name: string | null;
   readonly skipGaps: boolean;
-  readonly steps: readonly Step[];
+  readonly steps: readonly MirrorStep[];
 }
 
 export const POLL_MS = 400;
@@ -62,10 +62,10 @@ interface Draw extends Pick<MirrorPlan, "topics" | "instances"> {
   readonly topic: string;
 }
 
-const SETTLE: Step = { kind: "settle" };
-const wait = (forMs: number): Step => ({ kind: "wait", forMs });
+const SETTLE: MirrorStep = { kind: "settle" };
+const wait = (forMs: number): MirrorStep => ({ kind: "wait", forMs });
 
-function write({ prng, topic }: Draw): Step {
+function write({ prng, topic }: Draw): MirrorStep {
   const kinds = ["append", "append", "commit", "abort", "delete-keys"] as const;
   const kind = topic === DEFAULT_TOPIC ? "append" : prng.pick(kinds);
   return { kind, topic, count: prng.pick([1, 1, 2, 6]) };
@@ -83,13 +83,13 @@ function strike({ prng, instances }: Draw, given: Partial<InstanceFault> = {}): 
   };
 }
 
-function strikeAll(draw: Draw, given: Partial<InstanceFault>): Step[] {
+function strikeAll(draw: Draw, given: Partial<InstanceFault>): MirrorStep[] {
   return draw.instances.map((_, instance) => strike(draw, { ...given, instance }));
 }
 
 /** Deletes keys, and fills segments until the tombstones have expired. */
-function expireTombstones({ topic }: Draw): Step[] {
-  const fill: Step[] = [{ kind: "append", topic, count: 12 }, wait(EXPIRY_MS / 4)];
+function expireTombstones({ topic }: Draw): MirrorStep[] {
+  const fill: MirrorStep[] = [{ kind: "append", topic, count: 12 }, wait(EXPIRY_MS / 4)];
   return [{ kind: "delete-keys", topic, count: 4 }, ...fill, ...fill, ...fill, ...fill];
 }
 
@@ -110,7 +110,7 @@ const SCENES = {
   "trim-race": (draw) => {
     const { prng, topic } = draw;
     const [first = 0, second = first] = prng.shuffled([...draw.instances.keys()]);
-    const append: Step = { kind: "append", topic, count: prng.pick([1, 1, 2]) };
+    const append: MirrorStep = { kind: "append", topic, count: prng.pick([1, 1, 2]) };
     const kind = first === second ? "late-crash" : prng.pick(["late-crash", "freeze"] as const);
     const at = prng.pick(["after-commit", "after-commit", "before-append"] as const);
     return [
@@ -190,7 +190,7 @@ const SCENES = {
   restore: (draw) => {
     const side = draw.prng.pick(SIDES);
     const between = [write(draw), strike(draw), write(draw), wait(draw.prng.pick([0, 600]))];
-    const trim: Step[] = draw.prng.chance(1, 2)
+    const trim: MirrorStep[] = draw.prng.chance(1, 2)
       ? [SETTLE, { kind: "trim", topic: draw.topic, count: 1 }]
       : [];
     return [
@@ -212,16 +212,16 @@ const SCENES = {
     { kind: "other-writer", topic: draw.topic, count: 150 },
   ],
   obey: () => [{ kind: "obey" }],
-} satisfies Record<string, (draw: Draw) => Step[]>;
+} satisfies Record<string, (draw: Draw) => MirrorStep[]>;
 
-export type Scene = keyof typeof SCENES;
+export type MirrorScene = keyof typeof SCENES;
 
-export const SCENE_NAMES = Object.keys(SCENES) as readonly Scene[];
+export const SCENE_NAMES = Object.keys(SCENES) as readonly MirrorScene[];
 /** These need a compacted topic with short-lived tombstones. */
-const TOMBSTONE_SCENES: readonly Scene[] = ["absence", "interrupted-copy"];
+const TOMBSTONE_SCENES: readonly MirrorScene[] = ["absence", "interrupted-copy"];
 
 /** With `only`, the plan has that scene and no other but writes. */
-export function drawMirrorPlan(seed: string, only?: Scene): MirrorPlan {
+export function drawMirrorPlan(seed: string, only?: MirrorScene): MirrorPlan {
   const prng = new Prng(seed).fork("sim.mirror");
   const needsTombstones = only !== undefined && TOMBSTONE_SCENES.includes(only);
   const tombstoneMs = needsTombstones || prng.chance(2, 3) ? SHORT_TOMBSTONE_MS : LONG_TOMBSTONE_MS;
@@ -237,13 +237,13 @@ export function drawMirrorPlan(seed: string, only?: Scene): MirrorPlan {
   }));
   // Each run has only some kinds of scene, so that one which stops a topic does not hide the others.
   const chosen = SCENE_NAMES.filter(() => prng.chance(1, 3));
-  const usual: Scene[] = [
+  const usual: MirrorScene[] = [
     "writes",
     "fault",
     "obey",
     ...(prng.chance(1, 2) ? TOMBSTONE_SCENES : []),
   ];
-  const scenes: Scene[] =
+  const scenes: MirrorScene[] =
     isCalm || only ? ["writes", only ?? "writes", only ?? "writes"] : [...usual, ...chosen];
   const steps = Array.from({ length: isCalm ? 24 : only ? 4 : prng.between(4, 12) }, () => {
     const [scene, topic] = [prng.pick(scenes), prng.pick(topics)];

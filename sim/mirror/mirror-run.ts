@@ -3,9 +3,9 @@
 
 import { assert } from "../../src/core/base/assert.ts";
 import type { RequestId } from "../../src/core/base/ids.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { Computer, Violation } from "../observe/observer.ts";
-import { type Environment, ProgramHost } from "../programs/program-host.ts";
+import { type ProgramEnvironment, ProgramHost } from "../programs/program-host.ts";
 import type { VerdictName } from "../run.ts";
 import { CURRENT } from "../tools/app/process.ts";
 import { provideTimers } from "../tools/app/runtime/app-timers.ts";
@@ -13,8 +13,8 @@ import { provideProcess } from "../tools/app/runtime/process-object.ts";
 import { World } from "../world.ts";
 import { LateRequest } from "./instance.ts";
 import { type MirrorPlan, planClusters } from "./mirror-plan.ts";
-import { Operator } from "./operator.ts";
-import type { Situation, Witness } from "./situations.ts";
+import { MirrorOperator } from "./operator.ts";
+import type { MirrorSituation, Witness } from "./situations.ts";
 
 export interface MirrorReport {
   readonly verdict: VerdictName;
@@ -22,7 +22,7 @@ export interface MirrorReport {
   /** What the operator and the instances did, one line each. */
   readonly story: readonly string[];
   /** How often the run reached each situation. */
-  readonly reached: ReadonlyMap<Situation, number>;
+  readonly reached: ReadonlyMap<MirrorSituation, number>;
   /** Equal for equal runs. */
   readonly digest: string;
 }
@@ -32,12 +32,12 @@ const LIMIT_MS = 900_000;
 
 export async function runMirrorPlan(plan: MirrorPlan): Promise<MirrorReport> {
   const story: string[] = [];
-  const reached = new Map<Situation, number>();
+  const reached = new Map<MirrorSituation, number>();
   const witness: Witness = {
     tell: (line) => void story.push(`${(world.now / 1e6).toFixed(3).padStart(8)} s  ${line}`),
     reach: (situation) => void reached.set(situation, (reached.get(situation) ?? 0) + 1),
   };
-  const program = async (environment: Environment): Promise<void> => {
+  const program = async (environment: ProgramEnvironment): Promise<void> => {
     const { loop } = environment;
     loop.bind = (task) => {
       const process = CURRENT.getStore();
@@ -51,7 +51,7 @@ export async function runMirrorPlan(plan: MirrorPlan): Promise<MirrorReport> {
       exits: () => undefined,
     });
     loop.after(LIMIT_MS * 1000, () => loop.fail(new Error("the run does not end")));
-    await new Operator(plan, world, environment, witness).run();
+    await new MirrorOperator(plan, world, environment, witness).run();
     world.finish();
   };
   const host = new ProgramHost(new Map([["the operator", program]]));
@@ -71,12 +71,12 @@ class LateRequests {
     this.#witness = witness;
   }
 
-  offered(_node: Computer, { kind, requestId }: ClientRequest): void {
+  offered(_node: Computer, { kind, requestId }: ShortRequest): void {
     if (kind === "append" && CURRENT.getStore() instanceof LateRequest)
       this.#offered.add(requestId);
   }
 
-  answered(_node: Computer, { kind, requestId }: Answer): void {
+  answered(_node: Computer, { kind, requestId }: ShortAnswer): void {
     if (!this.#offered.delete(requestId)) return;
     const fate = kind === "fault" ? "refused" : "stored";
     this.#witness.tell(`a late request is ${fate}`);

@@ -2,10 +2,10 @@
 
 import type { CairnClient } from "../../src/client/client.ts";
 import { NEVER } from "../../src/core/base/ids.ts";
-import type { Call } from "../clients/history.ts";
+import type { HistoryCall } from "../clients/history.ts";
 import type { SimCluster } from "../cluster/cluster.ts";
 import type { PlannedFault } from "../plan/plan.ts";
-import { type Environment, sleep } from "../programs/program-host.ts";
+import { type ProgramEnvironment, sleep } from "../programs/program-host.ts";
 import { persist } from "../programs/schedule.ts";
 import type { World } from "../world.ts";
 
@@ -17,11 +17,11 @@ export class OperatedCluster {
   client: CairnClient;
   readonly #world: World;
   readonly #cluster: SimCluster;
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   /** The fault that restores the last backup. */
   #restore: Extract<PlannedFault, { kind: "restore" }> | null = null;
 
-  constructor(world: World, cluster: SimCluster, environment: Environment) {
+  constructor(world: World, cluster: SimCluster, environment: ProgramEnvironment) {
     this.#world = world;
     this.#cluster = cluster;
     this.#environment = environment;
@@ -42,7 +42,7 @@ export class OperatedCluster {
     const restore = { kind: "restore", node, ageMs: 0, atMs, downMs: DOWN_MS } as const;
     this.#cluster.replacements.prepare(restore);
     while ((calls[count]?.end ?? NEVER) === NEVER) await sleep(LOOK_MS);
-    const { client, outcome } = calls[count] as Call;
+    const { client, outcome } = calls[count] as HistoryCall;
     // The other cluster's backups are taken by a client with the same number.
     this.#world.history.beginAnew(client);
     this.#restore = outcome === "ok" ? restore : null;

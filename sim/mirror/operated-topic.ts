@@ -5,7 +5,7 @@ import { CairnError, type TopicRecord } from "../../src/client/client.ts";
 import type { Prng } from "../../src/core/base/prng.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { nullIf, type SideName } from "../../src/mirror/side.ts";
-import { type Copied, MirroredTopic } from "../checks/history/mirrored-topic.ts";
+import { type Copied, MirroredHistory } from "../checks/history/mirrored-topic.ts";
 import { outcomeOf, sleep } from "../programs/program-host.ts";
 import { LONG_TOMBSTONE_MS, type PlannedTopic, type Write } from "./mirror-plan.ts";
 import type { OperatedCluster } from "./operated-cluster.ts";
@@ -18,7 +18,7 @@ const PADDING = " ".repeat(300);
 const OPEN_MS = 30;
 
 export class OperatedTopic {
-  readonly checker: MirroredTopic;
+  readonly checker: MirroredHistory;
   readonly planned: PlannedTopic;
   /** Whether another program has appended to a copy. */
   isShared = false;
@@ -35,7 +35,7 @@ export class OperatedTopic {
     witness: Witness,
   ) {
     this.planned = planned;
-    this.checker = new MirroredTopic(planned.name, planned.tombstoneMs !== null);
+    this.checker = new MirroredHistory(planned.name, planned.tombstoneMs !== null);
     this.#sides = sides;
     this.#prng = prng;
     this.#witness = witness;

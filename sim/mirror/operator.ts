@@ -7,11 +7,11 @@ import { MirrorError, type SideName } from "../../src/mirror/side.ts";
 import type { Copied, Written } from "../checks/history/mirrored-topic.ts";
 import { violated } from "../checks/violation.ts";
 import type { SimCluster } from "../cluster/cluster.ts";
-import { type Environment, sleep } from "../programs/program-host.ts";
+import { type ProgramEnvironment, sleep } from "../programs/program-host.ts";
 import { maybeReport } from "../programs/schedule.ts";
 import type { World } from "../world.ts";
-import { Instance, type InstancePorts } from "./instance.ts";
-import { type MirrorPlan, POLL_MS, type Step } from "./mirror-plan.ts";
+import { type InstancePorts, MirrorInstance } from "./instance.ts";
+import { type MirrorPlan, type MirrorStep, POLL_MS } from "./mirror-plan.ts";
 import { OperatedCluster } from "./operated-cluster.ts";
 import { OperatedTopic } from "./operated-topic.ts";
 import { SITUATIONS, type Witness } from "./situations.ts";
@@ -21,14 +21,14 @@ const CATCH_UP_MS = 20_000;
 /** How long a mirror may need to resume after a fault: a timeout, a broken connection and a poll. */
 const RESUME_MS = 2 * POLL_MS;
 
-export class Operator {
+export class MirrorOperator {
   readonly #plan: MirrorPlan;
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #witness: Witness;
   readonly #sides: Readonly<Record<SideName, OperatedCluster>>;
   readonly #topics: ReadonlyMap<string, OperatedTopic>;
   readonly #ports: InstancePorts;
-  readonly #instances: readonly Instance[];
+  readonly #instances: readonly MirrorInstance[];
   readonly #everStopped = new Set<string>();
   /** What the source's last backup has of each topic. */
   #backedUp = new Map<OperatedTopic, (Written | null)[]>();
@@ -37,7 +37,7 @@ export class Operator {
   #hinderedMs = 0;
   #hadLateRequest = false;
 
-  constructor(plan: MirrorPlan, world: World, environment: Environment, witness: Witness) {
+  constructor(plan: MirrorPlan, world: World, environment: ProgramEnvironment, witness: Witness) {
     const [source, target] = world.datacenter.clusters as [SimCluster, SimCluster];
     const sides = {
       source: new OperatedCluster(world, source, environment),
@@ -64,7 +64,7 @@ export class Operator {
       },
     };
     this.#instances = plan.instances.map(
-      ({ follow }, nth) => new Instance(`mirror ${nth}`, follow, this.#ports),
+      ({ follow }, nth) => new MirrorInstance(`mirror ${nth}`, follow, this.#ports),
     );
   }
 
@@ -80,7 +80,7 @@ export class Operator {
     await this.#finish();
   }
 
-  async #take(step: Step): Promise<void> {
+  async #take(step: MirrorStep): Promise<void> {
     if (step.kind === "settle") return this.#settle();
     if (step.kind === "wait") return sleep(step.forMs);
     if ("instance" in step) return this.#instances[step.instance]?.strike(step);
@@ -212,7 +212,7 @@ export class Operator {
 
   /** Runs a mirror that nothing disturbs, and checks these topics. Returns those that it has stopped. */
   async #mirrorOnce(topics: readonly OperatedTopic[]): Promise<OperatedTopic[]> {
-    const errors = await new Instance("the last mirror", false, this.#ports).runOnce();
+    const errors = await new MirrorInstance("the last mirror", false, this.#ports).runOnce();
     const stopped: OperatedTopic[] = [];
     for (const topic of topics) {
       const error = errors instanceof MirrorError ? errors : errors.get(topic.planned.name);

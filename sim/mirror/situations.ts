@@ -25,11 +25,11 @@ export const SITUATIONS = [
   "a topic is copied whole without a stop",
 ] as const;
 
-export type Situation = (typeof SITUATIONS)[number];
+export type MirrorSituation = (typeof SITUATIONS)[number];
 
 /** What the parts of a run tell of it. */
 export interface Witness {
   /** Adds a line to the run's story. */
   tell(line: string): void;
-  reach(situation: Situation): void;
+  reach(situation: MirrorSituation): void;
 }

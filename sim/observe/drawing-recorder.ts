@@ -2,7 +2,7 @@
 
 import type { Instant, LogIndex, NodeId, Term } from "../../src/core/base/ids.ts";
 import type { RaftStatus, Role } from "../../src/core/raft/protocol.ts";
-import type { Call, Outcome } from "../clients/history.ts";
+import type { CallOutcome, HistoryCall } from "../clients/history.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
@@ -19,7 +19,7 @@ export interface Stretch {
 }
 
 /** The end of a node's log from `at` on. */
-export interface Extent {
+export interface DrawnLogEnd {
   readonly at: Instant;
   readonly lastIndex: LogIndex;
 }
@@ -31,12 +31,12 @@ export interface Track {
   readonly stretches: Stretch[];
   /** Crashes and damage. */
   readonly incidents: FormattedEvent[];
-  readonly extents: Extent[];
+  readonly extents: DrawnLogEnd[];
   /** When the node was starved of CPU. It keeps its role meanwhile. */
   readonly starved: { readonly begin: Instant; end: Instant | null }[];
 }
 
-export interface Cut {
+export interface DrawnCut {
   readonly from: readonly NodeId[];
   readonly to: readonly NodeId[];
   readonly isBothWays: boolean;
@@ -50,11 +50,11 @@ const INCIDENTS = ["crash", "stop", "disk-lost", "disk-replaced", "write-lost", 
 
 export class DrawingRecorder implements Observer {
   readonly tracks: Track[] = [];
-  readonly cuts: Cut[] = [];
+  readonly cuts: DrawnCut[] = [];
   readonly mishaps: { readonly at: Instant; readonly fault: PlannedFault | string }[] = [];
   /** By cluster: the highest commit index of any of its nodes, each time it grew. */
-  readonly commits = new Map<number, Extent[]>();
-  readonly answers: { readonly at: Instant; readonly outcome: Outcome }[] = [];
+  readonly commits = new Map<number, DrawnLogEnd[]>();
+  readonly answers: { readonly at: Instant; readonly outcome: CallOutcome }[] = [];
   healedAt: Instant | null = null;
   recoveredAt: Instant | null = null;
   readonly #formatter = new EventFormatter((formatted) => this.#draw(formatted));
@@ -151,11 +151,11 @@ export class DrawingRecorder implements Observer {
     if (ended !== undefined) ended.end = this.#now;
   }
 
-  returned({ question, outcome }: Call): void {
+  returned({ question, outcome }: HistoryCall): void {
     if (question.kind === "append") this.appendEnded(outcome);
   }
 
-  protected appendEnded(outcome: Outcome): void {
+  protected appendEnded(outcome: CallOutcome): void {
     this.answers.push({ at: this.#now, outcome });
   }
 

@@ -5,7 +5,14 @@
 import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import { ruleOf } from "../checks/violation.ts";
 import type { RunReport } from "../run.ts";
-import type { Cut, DrawingRecorder, Extent, LaneRole, Stretch, Track } from "./drawing-recorder.ts";
+import type {
+  DrawingRecorder,
+  DrawnCut,
+  DrawnLogEnd,
+  LaneRole,
+  Stretch,
+  Track,
+} from "./drawing-recorder.ts";
 import { isFrame } from "./format.ts";
 import { describeOutcome } from "./report.ts";
 import { COLOURS, documentOf, END, group, MIDDLE, round, rule, text, withTooltip } from "./svg.ts";
@@ -39,7 +46,7 @@ const SHADES: Readonly<Record<LaneRole, string>> = {
 export type Scale = (at: Instant) => number;
 
 /** The shapes of one more track, which is drawn above those of the nodes. */
-export type Lane = (x: Scale, end: Instant) => string[];
+export type DrawnLane = (x: Scale, end: Instant) => string[];
 
 /** `name` is for example "seed 42". */
 export function drawingOf(
@@ -47,7 +54,7 @@ export function drawingOf(
   report: RunReport,
   name: string,
   title: string = titleOf(report, name),
-  lanes: readonly Lane[] = [],
+  lanes: readonly DrawnLane[] = [],
 ): string {
   const end = Math.max(report.simulatedMs * 1000, 1) as Instant;
   const x: Scale = (at) => round(LEFT + ((RIGHT - LEFT) * Math.min(at, end)) / end);
@@ -198,7 +205,7 @@ export function incidentOf(kind: string, at: number): string {
 /** A line below a node that is cut off; a dashed one if frames still pass in one direction. */
 function cutOf(
   name: NodeId,
-  { from, to, isBothWays, begin, end }: Cut,
+  { from, to, isBothWays, begin, end }: DrawnCut,
   x: Scale,
   last: Instant,
 ): string[] {
@@ -237,7 +244,7 @@ function logsOf({ tracks, commits }: DrawingRecorder, x: Scale, end: Instant): s
 
 /** At most one step per pixel: the last one. */
 function stepsOf(
-  extents: readonly Extent[],
+  extents: readonly DrawnLogEnd[],
   x: Scale,
   y: (index: number) => number,
   end: Instant,

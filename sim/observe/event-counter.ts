@@ -3,10 +3,10 @@
 
 import type { NodeId, Term } from "../../src/core/base/ids.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
-import type { Call, History, RecordId } from "../clients/history.ts";
+import type { CallHistory, HistoryCall, RecordId } from "../clients/history.ts";
 import { AUDITOR_BASE } from "../clients/workload.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
-import type { Computer, Founding, FoundingLookup, Observer, Stage } from "./observer.ts";
+import type { Computer, FoundingLookup, LogFounding, Observer, Stage } from "./observer.ts";
 
 /** How often each thing happened in a run. */
 export interface Counts {
@@ -181,7 +181,7 @@ export class EventCounter implements Observer {
     else this.#counts.oneWayCuts++;
   }
 
-  returned(call: Call): void {
+  returned(call: HistoryCall): void {
     const { question, outcome, facts } = call;
     if (call.client >= AUDITOR_BASE && question.kind === "append") return;
     if (question.kind === "read" && outcome === "ok") this.#counts.reads++;
@@ -209,14 +209,14 @@ export class EventCounter implements Observer {
  * damaged disk do not count, nor do records of another founding.
  */
 function countLost(
-  history: History,
+  history: CallHistory,
   start: number,
   excused: ReadonlySet<number>,
   foundings: FoundingLookup | null,
 ): number {
   const found = new Map<RecordId, number>();
-  const auditors = new Map<Founding | null, Set<number>>();
-  const servedBy = (call: Call) => foundings?.servedBy(call) ?? null;
+  const auditors = new Map<LogFounding | null, Set<number>>();
+  const servedBy = (call: HistoryCall) => foundings?.servedBy(call) ?? null;
   for (const call of history.calls) {
     const { client, facts } = call;
     if (client < AUDITOR_BASE || excused.has(client) || facts?.kind !== "read") continue;

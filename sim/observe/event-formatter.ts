@@ -12,7 +12,7 @@ import type { Lane } from "../../src/core/ports/network.ts";
 import { describeMessage } from "../../src/core/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import { describeFields } from "./format.ts";
@@ -145,11 +145,11 @@ export class EventFormatter implements Observer {
     else this.say(name, "take", `from ${from}: ${describeMessage(message)}`, { message });
   }
 
-  offered({ name }: Computer, request: ClientRequest): void {
+  offered({ name }: Computer, request: ShortRequest): void {
     this.say(name, "request", describeCall(request), { value: request });
   }
 
-  answered({ name }: Computer, answer: Answer): void {
+  answered({ name }: Computer, answer: ShortAnswer): void {
     const { kind: _, requestId: __, joined: ___, ...value } = { joined: null, ...answer };
     this.say(name, "answer", describeCall(answer), { value });
   }
@@ -165,7 +165,7 @@ export class EventFormatter implements Observer {
 }
 
 /** A request or an answer, with its number. */
-function describeCall(call: ClientRequest | Answer): string {
+function describeCall(call: ShortRequest | ShortAnswer): string {
   const { kind, requestId, joined: _, ...fields } = { joined: null, ...call };
   return `${kind} #${requestId} ${describeFields(fields)}`.trimEnd();
 }

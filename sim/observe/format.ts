@@ -3,7 +3,7 @@
 import { plural } from "../../src/core/base/encoding/counts.ts";
 import { type Draft, type EntryHead, isMarker } from "../../src/core/entries/entry.ts";
 import type { PlannedTask } from "../clients/operator.ts";
-import type { Target } from "../plan/plan.ts";
+import type { FaultTarget } from "../plan/plan.ts";
 
 /** What an operator does, for example "add n3 as a voter at 1.2 s". */
 export function describeTask(task: PlannedTask): string {
@@ -39,7 +39,7 @@ function namesOf(places: readonly number[]): string {
   return places.map(nodeOf).join(" ") || "no node";
 }
 
-function nodeOf(target: Target): string {
+function nodeOf(target: FaultTarget): string {
   return target === "leader" ? "the leader" : `n${target}`;
 }
 

@@ -9,7 +9,7 @@ import { DiskWatch } from "../checks/disk/disk-watch.ts";
 import { CountingMachines } from "../checks/state/counting-machine.ts";
 import type { Plan } from "../plan/plan.ts";
 import { preparePrograms } from "../run-async.ts";
-import { type Verdict, World } from "../world.ts";
+import { type RunVerdict, World } from "../world.ts";
 import type { Computer, Observer } from "./observer.ts";
 
 export interface Inspection {
@@ -17,7 +17,7 @@ export interface Inspection {
   readonly at: Instant;
   readonly events: number;
   /** Null if the run would continue. */
-  readonly verdict: Verdict | null;
+  readonly verdict: RunVerdict | null;
   readonly nodes: readonly NodePicture[];
 }
 

@@ -4,7 +4,7 @@
 import { type DiskOperation, isReadOnly } from "../../src/core/base/disk.ts";
 import type { LogIndex, Term } from "../../src/core/base/ids.ts";
 import { isJoint, nameOf } from "../../src/core/entries/cluster-members.ts";
-import type { Moment } from "../plan/plan.ts";
+import type { CrashMoment } from "../plan/plan.ts";
 import type { Computer } from "./observer.ts";
 
 /** Names of files that show what an operation is for (src/core/log/format/file-names.ts). */
@@ -32,7 +32,7 @@ export class MomentDetector {
   readonly #installing = new Map<Computer, { readonly life: number; isNamed: boolean }>();
 
   /** The moment that a node reached in its last turn. */
-  afterTurn(node: Computer): Moment | null {
+  afterTurn(node: Computer): CrashMoment | null {
     this.#lookForCut(node);
     const { raft, life } = node;
     if (raft?.role !== "leader") return null;
@@ -50,7 +50,7 @@ export class MomentDetector {
   }
 
   /** The moment that a disk reached with an operation. Its node does not know yet. */
-  applied(node: Computer, operation: DiskOperation): Moment | null {
+  applied(node: Computer, operation: DiskOperation): CrashMoment | null {
     if (this.#isInstalling(node, operation)) return "install";
     const file = "file" in operation ? operation.file : "";
     switch (operation.kind) {

@@ -14,10 +14,10 @@ import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
-import type { Call, History } from "../clients/history.ts";
+import type { CallHistory, HistoryCall } from "../clients/history.ts";
 import type { LostStore } from "../cluster/named-files.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
-import type { FuzzerName, Moment, Plan, PlannedFault, PlannedOutsider } from "../plan/plan.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
+import type { CrashMoment, FuzzerName, Plan, PlannedFault, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss, DiskView } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
 import type { SimStore, StoreSettings } from "../world/sim-store.ts";
@@ -68,25 +68,25 @@ export interface Computer {
 }
 
 /** The start of a new log. There is more than one if a cluster is bootstrapped again by mistake. */
-export interface Founding {
+export interface LogFounding {
   /** Counts from 1 in each run. */
   readonly number: number;
   readonly founder: NodeId;
   readonly at: Instant;
   /** For a restored cluster: the log whose entries up to `lastIndex` it took over. */
-  readonly madeOf: { readonly founding: Founding; readonly lastIndex: LogIndex } | null;
+  readonly madeOf: { readonly founding: LogFounding; readonly lastIndex: LogIndex } | null;
 }
 
 /** Tells which log each node has (sim/checks/clusters/foundings.ts). */
 export interface FoundingLookup {
   /** The founding of the node's log; null if it has no log. */
-  of(computer: Computer): Founding | null;
+  of(computer: Computer): LogFounding | null;
   /** The founding of the node that answered the call last; null if no node did. */
-  servedBy(call: Call): Founding | null;
+  servedBy(call: HistoryCall): LogFounding | null;
   /** The first founding by one of these computers that a disk still has; null if there is none. */
-  firstBy(computers: readonly Computer[]): Founding | null;
+  firstBy(computers: readonly Computer[]): LogFounding | null;
   /** Whether any disk still has this log. */
-  isThere(founding: Founding): boolean;
+  isThere(founding: LogFounding): boolean;
 }
 
 /** What observers can look at during a run. `report` ends the run after the current event. */
@@ -94,7 +94,7 @@ export interface Stage {
   readonly plan: Plan;
   readonly now: Instant;
   readonly nodes: readonly Computer[];
-  readonly history: History;
+  readonly history: CallHistory;
   /** Null if the plan cannot lead to a second log. */
   readonly foundings?: FoundingLookup | null;
   /** Null in plans without an object store. */
@@ -145,7 +145,7 @@ export interface Observer {
   /** A fault of the plan begins, or begins to wait for its moment. */
   mishapBegan?(fault: PlannedFault): void;
   /** A node reached the moment for which a planned crash waited. The crash comes next. */
-  momentStruck?(node: Computer, moment: Moment): void;
+  momentStruck?(node: Computer, moment: CrashMoment): void;
   /** The node logged an event. */
   noticed?(node: Computer, notice: Notice): void;
   /** The node's gossip took a turn. */
@@ -241,9 +241,9 @@ export interface Observer {
    */
   linkRefused?(node: Computer, from: NodeId): void;
   /** The node accepted a request of a client. */
-  offered?(node: Computer, request: ClientRequest): void;
+  offered?(node: Computer, request: ShortRequest): void;
   /** The node answers a client. The answer may still be lost. */
-  answered?(node: Computer, answer: Answer): void;
+  answered?(node: Computer, answer: ShortAnswer): void;
   /** The request of a simulated Kafka client has reached the node's broker. */
   kafkaAsked?(node: Computer, asked: KafkaRequest): void;
   /** The broker responds to it. The response may still be lost. */
@@ -251,7 +251,7 @@ export interface Observer {
   /** A program has called the client library or got a result, or its handler has begun or ended. */
   programDid?(program: string, what: string): void;
   /** A client's call has its outcome. */
-  returned?(call: Call): void;
+  returned?(call: HistoryCall): void;
   /**
    * What the recovered cluster has not reached yet; null if nothing is missing. This is the one hook
    * that changes a run: it goes on for up to `settleMs`, and then fails with this violation.

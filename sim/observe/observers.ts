@@ -8,14 +8,14 @@ import { isRaftType } from "../../src/core/node/wire/raft-wire.ts";
 import { decodeMessage } from "../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { Computer, Observer, Violation } from "./observer.ts";
 
 type Hook = keyof Observer;
 type Bound<H extends Hook> = NonNullable<Observer[H]>;
 type AnyHook = (...facts: unknown[]) => void;
 
-export class Observers {
+export class RunObservers {
   readonly #observers: readonly Observer[];
   readonly #batchBytesMax: number;
   /** For each sender, by its place, and for each peer: the route with which the messages begin. */
@@ -87,11 +87,11 @@ export class Observers {
     for (const hook of this.#operationCompleted) hook(node, operation, result);
   }
 
-  notifyOffered(node: Computer, request: ClientRequest): void {
+  notifyOffered(node: Computer, request: ShortRequest): void {
     for (const hook of this.#offered) hook(node, request);
   }
 
-  notifyAnswered(node: Computer, answer: Answer): void {
+  notifyAnswered(node: Computer, answer: ShortAnswer): void {
     for (const hook of this.#answered) hook(node, answer);
   }
 

@@ -16,7 +16,7 @@ import type { StoreOperation, StoreResult } from "../../src/core/ports/object-st
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { isCompressed } from "../checks/answers/joined-batches.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
-import type { Answer } from "../cluster/requests.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
 import { isClaim } from "../world/sim-store.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
@@ -191,7 +191,7 @@ export class SubjectMarks implements Observer {
     }
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const fault = answer.kind === "fault" ? answer.fault : null;
     if (fault?.code === "store-unavailable") this.#reach("store-away");
     if (fault?.code === "damaged" && fault.file.includes("object")) this.#reach("object-damaged");

@@ -7,7 +7,7 @@ import { type Membership, NO_MEMBERS, nameOf } from "../../src/core/entries/clus
 import type { Stopped } from "../../src/core/node/protocol.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import { describeMembership, keyOf } from "../checks/raft/memberships.ts";
-import type { Moment, PlannedOutsider } from "../plan/plan.ts";
+import type { CrashMoment, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
@@ -24,7 +24,7 @@ const PROGRESS_STEP = 50;
 export const LEGEND =
   "+ started  * leads  x crashed  # lost power  - stopped  = paused  ~ disk damaged  < truncated  | cut  c committed  m members  . up";
 
-const MOMENT_WORDS: Readonly<Record<Moment, string>> = {
+const MOMENT_WORDS: Readonly<Record<CrashMoment, string>> = {
   "vote-durable": "has just stored a vote",
   "first-commit": "has just made its first commit as leader",
   "segment-roll": "is starting a new log file",
@@ -106,7 +106,7 @@ export class Trace implements Observer {
     this.#add(4, `${node.name} ${what}`, "-", [node.name]);
   }
 
-  momentStruck(node: Computer, moment: Moment): void {
+  momentStruck(node: Computer, moment: CrashMoment): void {
     this.#add(4, `${node.name} ${MOMENT_WORDS[moment]}`, "x", [node.name]);
   }
 

@@ -8,7 +8,7 @@ import { type ShrinkSteps, shrinkSteps } from "../shrink/shrink.ts";
 import type { PlanChoices } from "./fault-kinds.ts";
 import { BadPlan, NO_ROWS, type Plan, planOf } from "./plan.ts";
 import { encodeBriefly } from "./plan-draft.ts";
-import type { Profile } from "./profiles.ts";
+import type { FaultProfile } from "./profiles.ts";
 import { drawUnmixedPlan } from "./swarm.ts";
 
 // biome-ignore-start lint/suspicious/noTsIgnore: the published types compile without fast-check.
@@ -43,7 +43,7 @@ export function noteFailure(plan: Plan, lines: readonly string[]): void {
  */
 export function plans(
   fc: ArbitraryParts,
-  drawn: Profile | PlanChoices | ((seed: string) => Plan) = "swarm",
+  drawn: FaultProfile | PlanChoices | ((seed: string) => Plan) = "swarm",
 ): Arbitrary<Plan> {
   const draw = typeof drawn === "function" ? drawn : (seed: string) => drawUnmixedPlan(seed, drawn);
   class PlanArbitrary extends fc.Arbitrary<Plan> {

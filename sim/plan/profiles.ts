@@ -15,7 +15,7 @@ export const PROFILE_NOTES = {
   fuzzers: "single parts against their models, such as Raft or the log",
 } as const;
 /** A set of faults from which plans are drawn. */
-export type Profile = keyof typeof PROFILE_NOTES;
+export type FaultProfile = keyof typeof PROFILE_NOTES;
 /** The profile of the commands, unless a flag names another. */
-export const DEFAULT_PROFILE: Profile = "quick";
-export const PROFILES = Object.keys(PROFILE_NOTES) as readonly Profile[];
+export const DEFAULT_PROFILE: FaultProfile = "quick";
+export const PROFILES = Object.keys(PROFILE_NOTES) as readonly FaultProfile[];

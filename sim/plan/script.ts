@@ -2,19 +2,19 @@
 // other. A row is left out of a plan if its traits conflict with those of an earlier row.
 
 import type { Prng } from "../../src/core/base/prng.ts";
-import type { Plan, PlanDraft, Target } from "./plan.ts";
+import type { FaultTarget, Plan, PlanDraft } from "./plan.ts";
 import { BETWEEN_NODES, conflictsOf, type Trait, traitsOf } from "./traits.ts";
 
 type Operation = PlanDraft["operations"][number];
 type TimedFault = PlanDraft["mishaps"][number];
 type Untimed<Each> = Each extends unknown ? Omit<Each, "client" | "atMs"> : never;
-export type Request = Untimed<Operation>;
+export type ScriptedRequest = Untimed<Operation>;
 export type ScriptedFault = Untimed<TimedFault>;
 export type Options = Partial<Plan["options"]>;
 export type Settings = Partial<Omit<PlanDraft, "operations" | "mishaps" | "options">>;
 /** A client. It sends its requests one after the other, from `atMs` on. */
-export type Sender = (atMs: number, ...requests: Request[]) => void;
-export type Rows = Readonly<Record<string, (script: Script) => void>>;
+export type Sender = (atMs: number, ...requests: ScriptedRequest[]) => void;
+export type ScriptRows = Readonly<Record<string, (script: Script) => void>>;
 
 /** The numbers that rows may use. */
 const [CLIENTS, TOPICS, GROUPS, PROGRAMS] = [256, 32, 7, 15];
@@ -94,7 +94,7 @@ export class Script {
   }
 
   /** Often the leader, because most dangerous things happen there. */
-  target(): Target {
+  target(): FaultTarget {
     return this.prng.chance(2, 5) ? "leader" : this.node();
   }
 
@@ -131,7 +131,7 @@ export class Script {
   }
 
   /** A new client sends these requests. */
-  send(atMs: number, ...requests: Request[]): void {
+  send(atMs: number, ...requests: ScriptedRequest[]): void {
     this.client()(atMs, ...requests);
   }
 

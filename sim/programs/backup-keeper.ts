@@ -8,7 +8,7 @@ import { objectsNeededBy } from "../../src/backup/objects.ts";
 import { BackupCopy } from "../../src/backup/take.ts";
 import { hashOf } from "../cluster/restored-disk.ts";
 import type { ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { repeat, report, servicesOf, topicOf } from "./schedule.ts";
 
 const RETRY_MS = 100;
@@ -16,7 +16,7 @@ const RETRY_MS = 100;
 const BACKUP_MS_MAX = 400;
 
 export async function keepBackup(
-  environment: Environment,
+  environment: ProgramEnvironment,
   planned: ProgramOf<"backup-keeper">,
 ): Promise<void> {
   const { stage, context, prng, connect, healed } = environment;
@@ -41,7 +41,7 @@ export async function keepBackup(
 }
 
 /** Returns the objects that the backup refers to; null if it has failed. */
-async function takeBackup(environment: Environment): Promise<readonly string[] | null> {
+async function takeBackup(environment: ProgramEnvironment): Promise<readonly string[] | null> {
   const { prng, stage } = environment;
   const services = servicesOf(environment);
   if (services.length === 0) return null;

@@ -7,7 +7,7 @@ import type { Offset } from "../../src/core/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { FOR_EVER_MS } from "../clients/client-controls.ts";
 import { FENCED_TOPIC, type ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { repeat, report } from "./schedule.ts";
 
 const RETRY_MS = 100;
@@ -15,7 +15,7 @@ const CURSOR = "fenced-writer";
 const ZOMBIE = "zombie";
 
 export class FencedWriter {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"fenced-writer">;
   readonly #id: number;
   /** The last round whose fence, and whose commit of the cursor, was acknowledged. */
@@ -24,7 +24,7 @@ export class FencedWriter {
   /** The faults ended during a change, whose outcome stays unknown. */
   #hasGivenUp = false;
 
-  constructor(environment: Environment, planned: ProgramOf<"fenced-writer">, id: number) {
+  constructor(environment: ProgramEnvironment, planned: ProgramOf<"fenced-writer">, id: number) {
     this.#environment = environment;
     this.#planned = planned;
     this.#id = id;

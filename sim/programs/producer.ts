@@ -3,11 +3,11 @@
 
 import { type CairnClient, CairnError, type PartitionAppend } from "../../src/client/client.ts";
 import { isCompacted } from "../clients/client-topics.ts";
-import type { Call } from "../clients/history.ts";
+import type { HistoryCall } from "../clients/history.ts";
 import type { ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment } from "./program-host.ts";
 import { repeat, report, topicOf } from "./schedule.ts";
-import { Send } from "./send.ts";
+import { ProgramSend } from "./send.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 /** The first attempt may take this long, even with a shorter timeout. */
@@ -15,8 +15,8 @@ const FIRST_ATTEMPT_MS = 1000;
 /** After its deadline a call has this long to end. */
 const LATE_MS = 150;
 
-export class Producer {
-  readonly #environment: Environment;
+export class ProducerProgram {
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"producer">;
   readonly #id: number;
   readonly #served: ServedRecords;
@@ -24,7 +24,7 @@ export class Producer {
   readonly #client: CairnClient;
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"producer">,
     id: number,
     served: ServedRecords,
@@ -58,7 +58,7 @@ export class Producer {
     const isKeyed = isCompacted(this.#topic);
     // Records with several keys would go to several partitions, and not be one append.
     const count = isKeyed ? 1 : prng.between(1, this.#planned.records);
-    const send = new Send(this.#environment, this.#served, this.#id, {
+    const send = new ProgramSend(this.#environment, this.#served, this.#id, {
       topic: this.#topic,
       partition: null,
       count,
@@ -83,7 +83,7 @@ export class Producer {
     return isFailed ? null : outcome;
   }
 
-  #checkDuration({ id, start, end }: Call): void {
+  #checkDuration({ id, start, end }: HistoryCall): void {
     const { topic, timeoutMs } = this.#planned;
     // Looking up a topic is a call of its own.
     const limitMs = (topic === null ? 1 : 2) * (Math.max(FIRST_ATTEMPT_MS, timeoutMs) + LATE_MS);

@@ -17,32 +17,32 @@ import { ProgramTime } from "../../src/client/client-time.ts";
 import { type Instant, NEVER } from "../../src/core/base/ids.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
-import { type Finding, firstOf, violated } from "../checks/violation.ts";
+import { type CheckFinding, firstOf, violated } from "../checks/violation.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { SimComputer } from "../cluster/computer.ts";
-import type { Answer } from "../cluster/requests.ts";
+import type { ShortAnswer } from "../cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { addressOf } from "../world/server.ts";
-import type { Verdict, World } from "../world.ts";
+import type { RunVerdict, World } from "../world.ts";
 import { EventLoop } from "./event-loop.ts";
 import { KafkaSocket } from "./kafka/kafka-socket.ts";
 import { NodeService, REQUEST_IDS } from "./node-service.ts";
-import { type ChannelParts, type Line, SimChannel } from "./sim-channel.ts";
+import { type ChannelParts, type ProcessLine, SimChannel } from "./sim-channel.ts";
 import { watchClient } from "./watched-client.ts";
 
 /** What a program has besides the global timers and clocks. */
-export interface Environment {
+export interface ProgramEnvironment {
   readonly stage: Stage;
   readonly context: ClientContext;
   readonly loop: EventLoop;
   readonly prng: Prng;
   /** Resolves when the faults are over. */
   readonly healed: Promise<void>;
-  connect(options?: Partial<ConnectOptions>, line?: Line): CairnClient;
+  connect(options?: Partial<ConnectOptions>, line?: ProcessLine): CairnClient;
   /** What a connection to this address is made of. */
-  partsFor(address: string, line?: Line): ChannelParts;
+  partsFor(address: string, line?: ProcessLine): ChannelParts;
   /** Null if no node listens there. */
-  dialKafka(address: string, line?: Line): KafkaSocket | null;
+  dialKafka(address: string, line?: ProcessLine): KafkaSocket | null;
   /** Adds to the events what the library's calls do not show. Undefined if nobody watches. */
   readonly note?: ((what: string) => void) | undefined;
   /** Says what the program waits for, in case the run fails because it never ends. */
@@ -51,11 +51,11 @@ export interface Environment {
   whenElected(task: (leader: SimComputer) => void): void;
 }
 
-export type Program = (environment: Environment) => Promise<void>;
+export type SimProgram = (environment: ProgramEnvironment) => Promise<void>;
 
 /** Give it to a world as an observer, and then call `run` with that world. */
 export class ProgramHost implements Observer {
-  readonly #programs: ReadonlyMap<string, Program>;
+  readonly #programs: ReadonlyMap<string, SimProgram>;
   /** Each is made when the first client connects to a life of a node. */
   readonly #services = new Map<Computer, NodeService>();
   readonly #whenElected: ((leader: SimComputer) => void)[] = [];
@@ -64,12 +64,12 @@ export class ProgramHost implements Observer {
   #heal: () => void = () => undefined;
 
   /** Violations refer to programs by their keys. */
-  constructor(programs: ReadonlyMap<string, Program>) {
+  constructor(programs: ReadonlyMap<string, SimProgram>) {
     this.#programs = programs;
   }
 
   /** As `World.runUntil`, but only once. */
-  async run(world: World, until: Instant = NEVER): Promise<Verdict | null> {
+  async run(world: World, until: Instant = NEVER): Promise<RunVerdict | null> {
     // Other promises of this process settle first.
     await setImmediate();
     const prng = new Prng(world.plan.seed).fork("sim.programs");
@@ -96,7 +96,7 @@ export class ProgramHost implements Observer {
     const healed = new Promise<void>((resolve) => {
       this.#heal = () => loop.soon(resolve);
     });
-    const partsFor: Environment["partsFor"] = (address, line = { cutUntil: 0 }) => {
+    const partsFor: ProgramEnvironment["partsFor"] = (address, line = { cutUntil: 0 }) => {
       return {
         context,
         loop,
@@ -108,7 +108,7 @@ export class ProgramHost implements Observer {
         },
       };
     };
-    const makeClient: Environment["connect"] = (options = {}, line = undefined) => {
+    const makeClient: ProgramEnvironment["connect"] = (options = {}, line = undefined) => {
       const dial = (address: string) =>
         new SimChannel(partsFor(address, line)) as unknown as Client;
       const addresses = context.computers.map(({ address }) => address);
@@ -118,7 +118,7 @@ export class ProgramHost implements Observer {
         Object.assign(new ProgramTime(), { dial, endOfTick, isSimulated: true }),
       );
     };
-    const dialKafka: Environment["dialKafka"] = (address, line) => {
+    const dialKafka: ProgramEnvironment["dialKafka"] = (address, line) => {
       const parts = partsFor(address, line);
       const service = parts.findService();
       return service && new KafkaSocket(service, parts, world.observers);
@@ -129,7 +129,7 @@ export class ProgramHost implements Observer {
       const [actor = name] = name.split(":");
       const tell = (who: string, what: string) => world.observers.notify("programDid", who, what);
       let clientCount = 0;
-      const makeWatchedClient: Environment["connect"] = (options, line) => {
+      const makeWatchedClient: ProgramEnvironment["connect"] = (options, line) => {
         const [client, who] = [makeClient(options, line), `${actor}, client ${++clientCount}`];
         watchClient(client, line, (what) => tell(who, what));
         return client;
@@ -167,7 +167,7 @@ export class ProgramHost implements Observer {
     return service;
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     if (answer.requestId >= REQUEST_IDS && answer.kind !== "fetched")
       this.#services.get(node)?.answered("joined" in answer ? answer.joined : answer);
   }
@@ -188,7 +188,7 @@ export class ProgramHost implements Observer {
   }
 
   /** Memory that is never released would starve all readers in the end. */
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     return firstOf(this.#services.values(), ({ isIdle, memory, computer: { name } }) => {
       if (!isIdle || memory.bytes === 0) return null;
       const second = `it holds ${memory.bytes} bytes for responses`;

@@ -3,12 +3,12 @@
 
 import { CairnError } from "../../src/client/client.ts";
 import type { ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { maybeReport, repeat, topicOf } from "./schedule.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 export async function read(
-  environment: Environment,
+  environment: ProgramEnvironment,
   planned: ProgramOf<"reader">,
   served: ServedRecords,
 ): Promise<void> {

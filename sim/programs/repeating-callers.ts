@@ -6,7 +6,7 @@ import { Caller } from "../../src/api/service/caller.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import type { KeyedAppend } from "../clients/history.ts";
 import { KEYED_TOPIC, type ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { repeat, servicesOf, within } from "./schedule.ts";
 
 type Request = Omit<KeyedAppend, "answer">;
@@ -15,12 +15,12 @@ type Answer = KeyedAppend["answer"] | null;
 const RETRY_MS = 150;
 
 export class RepeatingCallers {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"repeating-callers">;
   readonly #clients: readonly [CairnClient, CairnClient];
   readonly #requests: Request[] = [];
 
-  constructor(environment: Environment, planned: ProgramOf<"repeating-callers">) {
+  constructor(environment: ProgramEnvironment, planned: ProgramOf<"repeating-callers">) {
     this.#environment = environment;
     this.#planned = planned;
     // The second one waits for a paused leader.

@@ -9,7 +9,7 @@ import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { takesPart } from "../cluster/quorums.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
-import { type Environment, sleep } from "./program-host.ts";
+import { type ProgramEnvironment, sleep } from "./program-host.ts";
 import { report, servicesOf, within } from "./schedule.ts";
 
 /** As docs/start/guarantees.md promises. */
@@ -45,7 +45,7 @@ function ruleOf({ name }: Subject): AccessRule {
 }
 
 export class Rights {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"rights">;
   readonly #subjects: Subject[];
   /** The processes that have served a subject, and so know that the log has rules. */
@@ -53,7 +53,7 @@ export class Rights {
   readonly #isRestored: boolean;
   #isOver = false;
 
-  constructor(environment: Environment, planned: ProgramOf<"rights">) {
+  constructor(environment: ProgramEnvironment, planned: ProgramOf<"rights">) {
     this.#environment = environment;
     this.#planned = planned;
     this.#isRestored = environment.stage.plan.mishaps.some(({ kind }) => kind === "restore");

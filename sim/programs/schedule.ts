@@ -2,11 +2,11 @@
 
 import { type CairnClient, CairnError, type TopicOptions } from "../../src/client/client.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
-import type { Finding, Property } from "../checks/violation.ts";
+import type { CheckFinding, Property } from "../checks/violation.ts";
 import { nameOf } from "../clients/client-topics.ts";
 import type { PlannedProgram } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 
 const TIMEOUT_MS = 4000;
 const RETRY_MS = 150;
@@ -17,7 +17,7 @@ export function topicOf({ topic }: PlannedProgram): string {
 
 /** Calls `step` as often as the plan says, but not after healing. */
 export async function repeat(
-  { context, prng, healed }: Environment,
+  { context, prng, healed }: ProgramEnvironment,
   { atMs, times, everyMs }: PlannedProgram,
   step: () => void | Promise<void>,
 ): Promise<void> {
@@ -40,7 +40,7 @@ export async function persist<Result>(call: () => Promise<Result>): Promise<Resu
 
 /** False if the cluster cannot have topics, because it has lost a member too early. */
 export async function createOwnTopic(
-  { context }: Environment,
+  { context }: ProgramEnvironment,
   client: CairnClient,
   name: string,
   options: TopicOptions,
@@ -55,7 +55,7 @@ export async function createOwnTopic(
 }
 
 /** The services of the nodes that run, for calls without a connection. */
-export function servicesOf({ context, partsFor }: Environment): NodeService[] {
+export function servicesOf({ context, partsFor }: ProgramEnvironment): NodeService[] {
   return context.computers.flatMap(({ address }) => partsFor(address).findService() ?? []);
 }
 
@@ -64,10 +64,14 @@ export function within<Result>(call: Promise<Result> | undefined): Promise<Resul
   return Promise.race([call, sleep(TIMEOUT_MS).then(() => undefined)]);
 }
 
-export function maybeReport({ stage }: Environment, finding: Finding | null): void {
+export function maybeReport({ stage }: ProgramEnvironment, finding: CheckFinding | null): void {
   if (finding !== null) stage.report({ ...finding, at: stage.now });
 }
 
-export function report({ stage }: Environment, property: Property, ...facts: string[]): void {
+export function report(
+  { stage }: ProgramEnvironment,
+  property: Property,
+  ...facts: string[]
+): void {
   stage.report({ property, facts, at: stage.now, node: null });
 }

@@ -9,10 +9,10 @@ import {
 import { isUnmarkedEmpty, type NewRecord } from "../../src/core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { isCompacted } from "../clients/client-topics.ts";
-import type { Call, Facts, Outcome, RecordId } from "../clients/history.ts";
+import type { CallOutcome, Facts, HistoryCall, RecordId } from "../clients/history.ts";
 import { compressedBody } from "../clients/sim-packing.ts";
 import { keyedRecordOf, newRecordOf } from "../clients/sim-record.ts";
-import type { Environment } from "./program-host.ts";
+import type { ProgramEnvironment } from "./program-host.ts";
 import { report } from "./schedule.ts";
 import type { ServedRecords } from "./served-records.ts";
 
@@ -27,17 +27,17 @@ interface SendOptions {
   readonly sequence?: number;
 }
 
-export class Send {
+export class ProgramSend {
   readonly topic: string;
   readonly partition: number;
   readonly ids: readonly RecordId[];
   readonly records: NewRecord[];
-  readonly call: Call;
-  readonly #environment: Environment;
+  readonly call: HistoryCall;
+  readonly #environment: ProgramEnvironment;
   readonly #served: ServedRecords;
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     served: ServedRecords,
     client: number,
     { topic, partition, count, bytes, producerId = 0, sequence = 0 }: SendOptions,
@@ -91,7 +91,7 @@ export class Send {
     this.#finish(outcome, null);
   }
 
-  #finish(outcome: Outcome, facts: Facts | null): void {
+  #finish(outcome: CallOutcome, facts: Facts | null): void {
     const { context, stage } = this.#environment;
     context.history.finish(this.call, outcome, facts, stage.now);
     context.returned(this.call);

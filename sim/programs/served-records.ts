@@ -6,15 +6,15 @@ import type { RequestId } from "../../src/core/base/ids.ts";
 import { recordCount } from "../../src/core/entries/entry.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { byPartition } from "../checks/answers/fetch-parts.ts";
-import type { Finding } from "../checks/violation.ts";
+import type { CheckFinding } from "../checks/violation.ts";
 import type { RecordId } from "../clients/history.ts";
 import { recordsIn } from "../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../clients/sim-record.ts";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import { REQUEST_IDS } from "./node-service.ts";
 
-type Appended = Extract<Answer, { kind: "appended" }>;
+type Appended = Extract<ShortAnswer, { kind: "appended" }>;
 
 interface Partition {
   startOffset: number;
@@ -27,19 +27,19 @@ export class ServedRecords implements Observer {
   /** The last acknowledgement of each record. */
   readonly acks = new Map<RecordId | null, Appended>();
   readonly #values: RecordValues;
-  readonly #requests = new Map<RequestId, ClientRequest>();
+  readonly #requests = new Map<RequestId, ShortRequest>();
   readonly #partitions = new Map<string, Partition>();
 
   constructor(values: RecordValues) {
     this.#values = values;
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.requestId >= REQUEST_IDS && request.kind !== "cancel")
       this.#requests.set(request.requestId, request);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const request = this.#requests.get(answer.requestId);
     this.#requests.delete(answer.requestId);
     for (const [one, part] of request === undefined ? [] : byPartition(request, answer))
@@ -53,8 +53,8 @@ export class ServedRecords implements Observer {
 
   #fetched(
     node: Computer,
-    { topic, from }: Extract<ClientRequest, { kind: "fetch" }>,
-    answer: Answer,
+    { topic, from }: Extract<ShortRequest, { kind: "fetch" }>,
+    answer: ShortAnswer,
   ): void {
     const partition = this.#partition(topic?.name ?? DEFAULT_TOPIC, topic?.partition ?? 0);
     const bounds = answer.kind === "fault" ? answer.fault : answer;
@@ -81,7 +81,7 @@ export class ServedRecords implements Observer {
   }
 
   /** A violation if a program that goes from offset `from` to `to` misses a record. */
-  findSkipped(topic: string, partition: number, from: number, to: number): Finding | null {
+  findSkipped(topic: string, partition: number, from: number, to: number): CheckFinding | null {
     const { startOffset, removed } = this.#partition(topic, partition);
     for (let offset = Math.max(from, startOffset); offset < to; offset++) {
       if (removed.has(offset)) continue;
@@ -93,7 +93,12 @@ export class ServedRecords implements Observer {
   }
 
   /** A violation if `record` is not the first one from offset `next` on. */
-  findMisread(topic: string, partition: number, next: number, record: ReadRecord): Finding | null {
+  findMisread(
+    topic: string,
+    partition: number,
+    next: number,
+    record: ReadRecord,
+  ): CheckFinding | null {
     const { offset, value, key = null, headers = [] } = record;
     const id = recordIdOf(this.#values, { value, key, headers } as Parameters<
       typeof recordIdOf

@@ -11,7 +11,7 @@ import {
 import type { Prng } from "../../src/core/base/prng.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { EventLoop } from "./event-loop.ts";
-import type { NodeService, Responses } from "./node-service.ts";
+import type { CallResponses, NodeService } from "./node-service.ts";
 
 /** Until both sides notice that a connection is silent. */
 const KEEPALIVE_MICROS = 1_500_000;
@@ -21,7 +21,7 @@ const LOSSES_PER_BREAK = 3;
 const RETRANSMIT_MICROS = 20_000;
 
 /** Connects one process to all servers. */
-export interface Line {
+export interface ProcessLine {
   /** Messages wait until this instant. */
   cutUntil: number;
   /** Until this instant a message is lost, and its connection with it. */
@@ -47,12 +47,12 @@ export interface ChannelParts {
   readonly context: Pick<ClientContext, "timeline" | "path" | "isClosing" | "history">;
   readonly loop: EventLoop;
   readonly prng: Prng;
-  readonly line: Line;
+  readonly line: ProcessLine;
   /** What listens at the channel's address now. */
   readonly findService: () => NodeService | null;
 }
 
-export class Connection {
+export class SimConnection {
   readonly service: NodeService;
   /** The server's side of the open calls. */
   readonly served = new Map<ClientCall, EventEmitter>();
@@ -135,7 +135,7 @@ export class SimChannel {
   readonly #watchers = new Set<() => void>();
   readonly #calls = new Set<ClientCall>();
   #state = State.IDLE;
-  #connection: Connection | null = null;
+  #connection: SimConnection | null = null;
 
   constructor(parts: ChannelParts) {
     this.#parts = parts;
@@ -189,7 +189,7 @@ export class SimChannel {
     } else if (service.computer.isPaused) {
       service.computer.whenAwake(() => loop.soon(atClient(this.#parts, () => this.#connect())));
     } else {
-      const connection = new Connection(service, this.#parts, () => {
+      const connection = new SimConnection(service, this.#parts, () => {
         if (this.#connection === connection) this.#disconnect(State.IDLE);
       });
       this.#connection = connection;
@@ -259,7 +259,7 @@ export class SimChannel {
       return call;
     }
     this.#calls.add(call.on("close", () => this.#calls.delete(call)));
-    const responses: Responses = {
+    const responses: CallResponses = {
       write: (bytes, headers, arrived) => {
         connection.send("client", () => {
           call.receive(bytes, headers);

@@ -6,23 +6,23 @@ import { type Fault, isFault } from "../../src/core/base/faults.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
-import type { Environment } from "./program-host.ts";
+import type { ProgramEnvironment } from "./program-host.ts";
 import { repeat, servicesOf, within } from "./schedule.ts";
-import { Send } from "./send.ts";
+import { ProgramSend } from "./send.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 const ONE_RECORD = { topic: DEFAULT_TOPIC, partition: null, count: 1, bytes: 16 };
 const UNKNOWN_OUTCOMES: readonly Fault["code"][] = ["outcome-unknown", "cancelled"];
 
 export async function produceSingleRecords(
-  environment: Environment,
+  environment: ProgramEnvironment,
   planned: ProgramOf<"single-records">,
   client: number,
   served: ServedRecords,
 ): Promise<void> {
   const { prng } = environment;
   const produce = async (member: NodeService): Promise<void> => {
-    const send = new Send(environment, served, client, ONE_RECORD);
+    const send = new ProgramSend(environment, served, client, ONE_RECORD);
     const [caller, value] = [new Caller("root"), send.records[0]?.value as Uint8Array];
     const answer = member.call((service) => service.logV1.produce(caller, value));
     const leave = (): void => member.run(() => caller.leave());

@@ -4,7 +4,7 @@
 import { Share } from "../../src/api/service/memory/budget.ts";
 import { SMALL_BYTES_MAX } from "../../src/api/service/memory/responses.ts";
 import type { ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { repeat, servicesOf, topicOf } from "./schedule.ts";
 
 /** From shorter than any timeout of a program, to longer than the lives of many. */
@@ -13,7 +13,7 @@ const HOLDS_MS = [20, 150, 500];
 const SIZES = [SMALL_BYTES_MAX, SMALL_BYTES_MAX + 1];
 
 export function holdMemory(
-  environment: Environment,
+  environment: ProgramEnvironment,
   planned: ProgramOf<"slow-clients">,
 ): Promise<void> {
   return repeat(environment, planned, async () => {

@@ -11,7 +11,7 @@ import {
 } from "../../src/client/client.ts";
 import { checkSighting, type Sighting, type TableWrite } from "../checks/history/tables.ts";
 import { type ProgramOf, WORKERS_PREFIX } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { createOwnTopic, maybeReport, persist, repeat, report } from "./schedule.ts";
 
 /** A table, and the offsets that it has promised to have. */
@@ -37,8 +37,8 @@ const FILLS = 4;
 const PADDING = " ".repeat(200);
 const INVALID = `{${PADDING}`;
 
-export class Tables {
-  readonly #environment: Environment;
+export class TableProgram {
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"tables">;
   readonly #topic: string;
   readonly #sightings: (Sighting & { readonly summary: string })[] = [];
@@ -48,7 +48,7 @@ export class Tables {
   #writes = 0;
   #isOver = false;
 
-  constructor(environment: Environment, planned: ProgramOf<"tables">, id: number) {
+  constructor(environment: ProgramEnvironment, planned: ProgramOf<"tables">, id: number) {
     this.#environment = environment;
     this.#planned = planned;
     this.#topic = `${WORKERS_PREFIX}table-${id}`;

@@ -8,9 +8,9 @@
 
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import type { ProgramOf } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { maybeReport, repeat, report, topicOf } from "./schedule.ts";
-import { Send } from "./send.ts";
+import { ProgramSend } from "./send.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 type Planned = ProgramOf<"topic-owner">;
@@ -29,7 +29,7 @@ const OUTDATED: ReadonlySet<CairnError["code"]> = new Set([
 ]);
 
 export class TopicOwner {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: Planned;
   readonly #id: number;
   readonly #served: ServedRecords;
@@ -40,7 +40,12 @@ export class TopicOwner {
   #isRaised = false;
   #rounds = 0;
 
-  constructor(environment: Environment, planned: Planned, id: number, served: ServedRecords) {
+  constructor(
+    environment: ProgramEnvironment,
+    planned: Planned,
+    id: number,
+    served: ServedRecords,
+  ) {
     this.#environment = environment;
     this.#planned = planned;
     this.#id = id;
@@ -168,7 +173,7 @@ export class TopicOwner {
 
   async #append(client: CairnClient, bytes: number): Promise<boolean> {
     const options = { topic: this.#topic, partition: 0, count: 1, bytes };
-    const send = new Send(this.#environment, this.#served, this.#id, options);
+    const send = new ProgramSend(this.#environment, this.#served, this.#id, options);
     const call = client.topic(this.#topic).append(send.records, { partition: 0 });
     const outcome = await outcomeOf(call);
     if (outcome instanceof CairnError) send.failed(outcome.isOutcomeUnknown ? "unknown" : "fail");

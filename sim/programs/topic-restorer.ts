@@ -8,7 +8,7 @@ import { checkTailCall } from "../../src/client/calls.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import { helpersOf } from "../../src/client/groups/group-helpers.ts";
 import { type ProgramOf, WORKERS_PREFIX } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { repeat, report } from "./schedule.ts";
 
 const PARTITIONS = 2;
@@ -20,7 +20,7 @@ const HANG_MS_MAX = 400;
 const UNKNOWN_RUN = "some run";
 
 export async function restoreTopics(
-  environment: Environment,
+  environment: ProgramEnvironment,
   planned: ProgramOf<"topic-restorer">,
   id: number,
 ): Promise<void> {
@@ -56,7 +56,7 @@ export function findWholeRun(
 
 /** All runs that restore one topic. */
 class Restore {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #topic: string;
   #runs = 0;
   /** Whether any run has asked to finish. Until then no client may find the topic. */
@@ -65,7 +65,7 @@ class Restore {
   #winner: string | null = null;
   #isOver = false;
 
-  constructor(environment: Environment, topic: string) {
+  constructor(environment: ProgramEnvironment, topic: string) {
     this.#environment = environment;
     this.#topic = topic;
   }

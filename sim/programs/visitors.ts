@@ -20,9 +20,9 @@ import type { ProgramOf } from "../plan/programs.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import { KafkaClient } from "./kafka/kafka-client.ts";
 import type { KafkaSocket } from "./kafka/kafka-socket.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { repeat, report, topicOf } from "./schedule.ts";
-import { Send } from "./send.ts";
+import { ProgramSend } from "./send.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 const KINDS = ["producer", "transactional id", "group", "offsets"] as const;
@@ -38,7 +38,7 @@ interface Sender {
 }
 
 export class Visitors {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-visitors">;
   readonly #id: number;
   readonly #served: ServedRecords;
@@ -48,7 +48,7 @@ export class Visitors {
   #resident: Sender | null = null;
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"kafka-visitors">,
     id: number,
     served: ServedRecords,
@@ -192,9 +192,9 @@ export class Visitors {
     client.destroy();
   }
 
-  #newSend(partition: number | null): Send {
+  #newSend(partition: number | null): ProgramSend {
     const options = { topic: this.#topic, partition, count: 1, bytes: 16 };
-    return new Send(this.#environment, this.#served, this.#id, options);
+    return new ProgramSend(this.#environment, this.#served, this.#id, options);
   }
 
   /** Some leave a transaction open, which protects their id until it times out. */

@@ -4,7 +4,7 @@
 
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import { describeInstant, describeValue } from "../observe/format.ts";
-import type { Line } from "./sim-channel.ts";
+import type { ProcessLine } from "./sim-channel.ts";
 
 type Tell = (what: string) => void;
 type Callable = (...args: unknown[]) => unknown;
@@ -15,7 +15,7 @@ const UNWATCHED = new Set(["constructor", "then", "catch", "finally"]);
 const PLAIN_TEXT = /^[ -~]{1,40}$/;
 const DEPTH_MAX = 4;
 
-export function watchClient(client: CairnClient, line: Line | undefined, tell: Tell): void {
+export function watchClient(client: CairnClient, line: ProcessLine | undefined, tell: Tell): void {
   new CallWatch(tell).watch(client, "");
   if (line === undefined) return;
   let { cutUntil } = line;

@@ -10,7 +10,7 @@ import type { CairnClient, RunningWorker, TopicRecord } from "../../src/client/c
 import { retryTopicName } from "../../src/client/workers/retry-topics.ts";
 import { describeInstant } from "../observe/format.ts";
 import { type ProgramOf, WORKERS_PREFIX } from "../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "./program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "./program-host.ts";
 import { createOwnTopic, repeat, report } from "./schedule.ts";
 
 /** The manual's promise. It is not imported, so that a change of the product's limit fails. */
@@ -21,7 +21,7 @@ const POLL_MS = 100;
 const SPARE_MS = 500;
 
 export class WorkerOutage {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"worker-outage">;
   readonly #jobs: string;
   readonly #dead: string;
@@ -30,7 +30,7 @@ export class WorkerOutage {
   #downAtMs = Infinity;
   #isPaused = false;
 
-  constructor(environment: Environment, planned: ProgramOf<"worker-outage">, id: number) {
+  constructor(environment: ProgramEnvironment, planned: ProgramOf<"worker-outage">, id: number) {
     this.#environment = environment;
     this.#planned = planned;
     this.#jobs = `${WORKERS_PREFIX}backlog-${id}`;

@@ -10,8 +10,8 @@ import type { Computer, Observer } from "../observe/observer.ts";
 import { describeViolation } from "../observe/report.ts";
 import { Trace } from "../observe/trace.ts";
 import { type Plan, type PlanDraft, planOf } from "../plan/plan.ts";
-import type { Request, ScriptedFault } from "../plan/script.ts";
-import type { Environment } from "../programs/program-host.ts";
+import type { ScriptedFault, ScriptedRequest } from "../plan/script.ts";
+import type { ProgramEnvironment } from "../programs/program-host.ts";
 import { prepareRun, type RunReport } from "../run.ts";
 import { preparePrograms } from "../run-async.ts";
 import type { World } from "../world.ts";
@@ -26,9 +26,9 @@ export interface ScriptTools {
   /** Everything that an observer sees of a node. Requests and faults name a node by its `place`. */
   node(name: string): Computer;
   /** The real client library. Its appends would be in no history, so use it only to read. */
-  readonly connect: Environment["connect"];
+  readonly connect: ProgramEnvironment["connect"];
   /** A new client sends these requests, one after the other. Resolves when all have their outcomes. */
-  send(...requests: Request[]): Promise<void>;
+  send(...requests: ScriptedRequest[]): Promise<void>;
   /** Begins faults of any kind but those that must be in the plan. */
   strike(...faults: ScriptedFault[]): void;
   /** The events of this name that the node, or any node, has logged so far. */
@@ -66,7 +66,7 @@ export async function runScript(
   const plan = planOf({ ...DEFAULTS, ...draft });
   const [trace, notices] = [new Trace(), new Notices()];
   const thrown: unknown[] = [];
-  const program = async ({ loop, healed, connect }: Environment): Promise<void> => {
+  const program = async ({ loop, healed, connect }: ProgramEnvironment): Promise<void> => {
     const waits = new Waits(loop, () => describeStatuses(world.nodes));
     const tools = { ...toolsOf(world, waits.until, notices), connect };
     const timeIsUp = healed.then(() => {

@@ -19,7 +19,7 @@ export type Until = <Value>(
 ) => Promise<Truthy<Value>>;
 
 /** The simulated process that waits. */
-export interface Waiter {
+export interface WaitingProcess {
   readonly isDead: boolean;
   /** Runs the task in the process: late if it is frozen, and never if it is dead. */
   run(task: () => void): void;
@@ -38,18 +38,18 @@ export class NeverReached extends Error {
 
 /** An asynchronous condition causes events itself, so it is polled at this interval instead. */
 const POLL_MICROS = 100_000;
-const IMMORTAL: Waiter = { isDead: false, run: (task) => task() };
+const IMMORTAL: WaitingProcess = { isDead: false, run: (task) => task() };
 
 export class Waits {
   readonly #loop: EventLoop;
   readonly #describeState: () => string;
-  readonly #currentWaiter: () => Waiter | undefined;
-  readonly #open = new Set<{ readonly what: string; readonly waiter: Waiter }>();
+  readonly #currentWaiter: () => WaitingProcess | undefined;
+  readonly #open = new Set<{ readonly what: string; readonly waiter: WaitingProcess }>();
 
   constructor(
     loop: EventLoop,
     describeState: () => string,
-    currentWaiter: () => Waiter | undefined = () => undefined,
+    currentWaiter: () => WaitingProcess | undefined = () => undefined,
   ) {
     this.#loop = loop;
     this.#describeState = describeState;

@@ -6,11 +6,11 @@
 
 import { BadPlan, type Plan, planOf } from "../plan/plan.ts";
 import {
-  type Change,
   calmed,
   lower,
   type Rung,
   rungsOf,
+  type Simplification,
   specialsOf,
   withFewerNodes,
   withLessSettling,
@@ -264,7 +264,7 @@ class Shrinking {
       );
   }
 
-  *#climb(rung: Rung, tryIt: (change: Change) => Trial): ShrinkSteps {
+  *#climb(rung: Rung, tryIt: (change: Simplification) => Trial): ShrinkSteps {
     if (rung.kind === "number") yield* this.#climbBy(lower(rung), (value) => tryIt(rung.to(value)));
     else for (const change of rung.choices) if (yield* tryIt(change)) return;
   }

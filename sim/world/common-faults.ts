@@ -2,7 +2,7 @@
 // and ends it after its time. sim/cluster/faults.ts adds those that need a node of Cairn.
 
 import type { NodeId } from "../../src/core/base/ids.ts";
-import type { PlannedFault, Target } from "../plan/plan.ts";
+import type { FaultTarget, PlannedFault } from "../plan/plan.ts";
 import type { SimServer } from "./server.ts";
 import type { SimNetwork } from "./sim-network.ts";
 import type { Timeline } from "./timeline.ts";
@@ -54,7 +54,7 @@ export class CommonFaults {
   readonly #network: SimNetwork;
   readonly #servers: readonly SimServer[];
   /** The server that a plan means. */
-  readonly #find: (target: Target) => SimServer;
+  readonly #find: (target: FaultTarget) => SimServer;
   readonly #witness: PathWitness;
   /** Ends each fault that is in force. */
   readonly #inForce = new Map<PlannedFault, () => void>();
@@ -63,7 +63,7 @@ export class CommonFaults {
     timeline: Timeline,
     network: SimNetwork,
     servers: readonly SimServer[],
-    find: (target: Target) => SimServer,
+    find: (target: FaultTarget) => SimServer,
     witness: PathWitness,
   ) {
     this.#timeline = timeline;
@@ -244,7 +244,7 @@ export class CommonFaults {
   }
 
   /** In the order of their places, without duplicates. */
-  #namesOf(targets: readonly Target[]): NodeId[] {
+  #namesOf(targets: readonly FaultTarget[]): NodeId[] {
     const meant = new Set(targets.map((target) => this.#find(target)));
     return this.#servers.filter((server) => meant.has(server)).map(({ name }) => name);
   }

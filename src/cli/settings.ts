@@ -1,6 +1,6 @@
 // `cairn settings`: lists and changes the settings of the cluster.
 
-import type { Setting } from "../api/proto/generated/messages.ts";
+import type { SettingDescription } from "../api/proto/generated/messages.ts";
 import {
   CLUSTER_SETTINGS,
   formatSetting,
@@ -46,7 +46,7 @@ export async function runSettings(
   await printResult(flags, settings, drawSettings(settings));
 }
 
-function drawSettings(settings: readonly Setting[]): string[] {
+function drawSettings(settings: readonly SettingDescription[]): string[] {
   const rows = settings.map(({ name, value, isSet }) => {
     // A newer server has settings that this release does not know.
     const isKnown = isClusterSetting(name);

@@ -6,7 +6,7 @@ export type {
   OffloadSizes,
   OpenTransaction,
   Orphan,
-  Partition as PartitionBounds,
+  PartitionBounds,
   QueryResponse as QueryMessage,
   QueryResponse as QueryNews,
   StatusResponse as ServerStatus,

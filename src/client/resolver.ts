@@ -19,7 +19,7 @@ import {
   type Metadata,
   status as Status,
 } from "@grpc/grpc-js";
-import type { Server } from "../api/proto/generated/messages.ts";
+import type { ServerAddress } from "../api/proto/generated/messages.ts";
 import { RPC } from "../api/proto/rpcs.ts";
 import { Channel } from "./connection/channel.ts";
 import type { CredentialsSource } from "./connection/credentials.ts";
@@ -144,7 +144,7 @@ class CairnResolver implements Resolver {
   async #ask(life: number): Promise<void> {
     this.#lastAskMs = performance.now();
     let error = new CairnError("unreachable", "no address to ask");
-    let answer: readonly Server[] = [];
+    let answer: readonly ServerAddress[] = [];
     // A server without a connection to the others knows no leader; another one may.
     for (const address of new Set([...this.#known, ...this.#given])) {
       const asked = await this.#serversOf(address);
@@ -159,7 +159,7 @@ class CairnResolver implements Resolver {
     if (!hasLeader(answer)) this.updateResolution();
   }
 
-  async #serversOf(address: string): Promise<readonly Server[] | CairnError> {
+  async #serversOf(address: string): Promise<readonly ServerAddress[] | CairnError> {
     const channel = this.#channelTo(address);
     if (channel instanceof CairnError) return channel;
     try {
@@ -184,7 +184,7 @@ class CairnResolver implements Resolver {
     }
   }
 
-  #resolve(servers: readonly Server[]): void {
+  #resolve(servers: readonly ServerAddress[]): void {
     const addresses = servers.map(({ rpcAddr }) => rpcAddr).filter((address) => address !== "");
     this.#known = addresses;
     const leader = servers.find(({ isLeader }) => isLeader)?.rpcAddr ?? null;
@@ -204,7 +204,7 @@ class CairnResolver implements Resolver {
   }
 }
 
-function hasLeader(servers: readonly Server[]): boolean {
+function hasLeader(servers: readonly ServerAddress[]): boolean {
   return servers.some(({ isLeader }) => isLeader);
 }
 

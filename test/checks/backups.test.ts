@@ -2,7 +2,7 @@
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { checkBackups } from "../../sim/checks/history/backups.ts";
-import type { BackupFacts, Call } from "../../sim/clients/history.ts";
+import type { BackupFacts, HistoryCall } from "../../sim/clients/history.ts";
 import type { LogIndex, Offset } from "../../src/core/base/ids.ts";
 import { type EntryHead, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
 import { State } from "../../src/core/state/state.ts";
@@ -23,7 +23,7 @@ beforeEach(() => {
   applied = [];
 });
 
-function check(...calls: readonly Call[]) {
+function check(...calls: readonly HistoryCall[]) {
   return checkBackups(calls, {
     committed: LOG,
     producersMax: 10,
@@ -46,7 +46,7 @@ function pointAt(index: number) {
 }
 
 /** From behind `from` to `to`, asked for after the third record was acknowledged. */
-function backup(from: number, to: number, more: Partial<BackupFacts> = {}): Call {
+function backup(from: number, to: number, more: Partial<BackupFacts> = {}): HistoryCall {
   const cut = pointAt(to);
   const base = from === 0 ? null : { at: pointAt(from), state: stateAt(from).encodeCommitted() };
   const { endOffset } = cut;
@@ -79,6 +79,6 @@ describe("the checker of backups", () => {
 });
 
 test("the only cluster may not refuse a backup as another cluster's", () => {
-  const facts = { kind: "fault", code: "other-cluster" } as Call["facts"];
+  const facts = { kind: "fault", code: "other-cluster" } as HistoryCall["facts"];
   expect(check({ ...backup(0, 4), facts })?.property).toBe("backup-whole");
 });

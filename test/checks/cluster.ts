@@ -4,7 +4,7 @@
 import { DurabilityChecker } from "../../sim/checks/raft/durability-checker.ts";
 import { type Durability, Safety } from "../../sim/checks/raft/safety.ts";
 import { voteOf } from "../../sim/checks/raft/vote.ts";
-import type { Finding } from "../../sim/checks/violation.ts";
+import type { CheckFinding } from "../../sim/checks/violation.ts";
 import { freeze } from "../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, MemberId, NodeId, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
 import { membershipOf } from "../../src/core/entries/cluster-members.ts";
@@ -90,7 +90,7 @@ interface StatusWords {
 const NO_VOTE: HardState = { term: 0 as Term, votedFor: null };
 
 export class PaperCluster {
-  readonly findings: Finding[] = [];
+  readonly findings: CheckFinding[] = [];
   readonly safety: Safety;
   readonly promises: DurabilityChecker;
   readonly #logs = new Map<NodeId, Map<number, Term>>();
@@ -102,7 +102,7 @@ export class PaperCluster {
       termAt: (node, index) => this.#logs.get(node)?.get(index) ?? null,
       hardState: (node) => voteOf(this.#hardStates.get(node) ?? NO_VOTE),
     };
-    const report = (finding: Finding) => void this.findings.push(finding);
+    const report = (finding: CheckFinding) => void this.findings.push(finding);
     this.safety = new Safety(durability, report);
     this.promises = new DurabilityChecker(this.safety, durability, report);
   }

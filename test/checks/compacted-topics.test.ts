@@ -5,7 +5,7 @@ import { CompactedTopics } from "../../sim/checks/answers/compacted-topics.ts";
 import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
-import type { ClientRequest } from "../../sim/cluster/requests.ts";
+import type { ShortRequest } from "../../sim/cluster/requests.ts";
 import { concat } from "../../src/core/base/encoding/bytes.ts";
 import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/core/base/ids.ts";
 import type { Entry } from "../../src/core/entries/entry.ts";
@@ -35,7 +35,7 @@ test("key-stays-deleted and compaction-keeps can fail", () => {
       () => now,
     );
     for (const { draft } of all) {
-      checker.asked({ kind: "append", topic: {}, draft } as unknown as ClientRequest);
+      checker.asked({ kind: "append", topic: {}, draft } as unknown as ShortRequest);
     }
     now = 9_000_000 as Instant;
     const batches = all.map(({ entry: { index, bodyCrc } }, offset) => ({

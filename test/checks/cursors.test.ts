@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { checkCursors } from "../../sim/checks/history/cursors.ts";
-import type { Consistency, Facts } from "../../sim/clients/history.ts";
+import type { Facts, Freshness } from "../../sim/clients/history.ts";
 import type { Offset, WallMs } from "../../src/core/base/ids.ts";
 import { appendedAt, asked, cursorAt, headsOf, NODE } from "./entries.ts";
 
@@ -44,7 +44,7 @@ const SECOND = asked({
 function read(
   found: readonly (readonly [offset: number, ttlMs: number, timestamp: number])[],
   span: readonly [number, number],
-  consistency: Consistency = "local",
+  consistency: Freshness = "local",
 ) {
   const cursors = found.map(([offset, ttlMs, timestamp]) => {
     return { name: "a", offset: offset as Offset, ttlMs, timestamp: timestamp as WallMs };

@@ -1,7 +1,7 @@
 // Committed logs for the tests of checkers: batches of records, cursors and fences in one word
 // each, at the next index, offset and log time.
 
-import type { Call, Facts, Outcome, Question } from "../../sim/clients/history.ts";
+import type { CallOutcome, ClientQuestion, Facts, HistoryCall } from "../../sim/clients/history.ts";
 import {
   type Instant,
   type LogIndex,
@@ -55,9 +55,9 @@ export function cursorAt(offset: number | null, ttlMs: number, name = "a"): Cont
 }
 
 interface Asked {
-  readonly question: Question;
+  readonly question: ClientQuestion;
   readonly span: readonly [number, number];
-  readonly outcome?: Outcome;
+  readonly outcome?: CallOutcome;
   readonly facts?: Facts | null;
 }
 
@@ -66,7 +66,7 @@ let calls = 0;
 /**
  * A call of a client, over from `span[0]` to `span[1]`; acknowledged where nothing else is said.
  */
-export function asked({ question, span, outcome = "ok", facts = null }: Asked): Call {
+export function asked({ question, span, outcome = "ok", facts = null }: Asked): HistoryCall {
   calls += 1;
   const [start, end] = [span[0] as Instant, span[1] as Instant];
   return {

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { GroundTruth } from "../../sim/checks/ground-truth.ts";
 import type { Property } from "../../sim/checks/violation.ts";
 import type { Computer, Observer, Stage, Violation } from "../../sim/observe/observer.ts";
-import { Observers } from "../../sim/observe/observers.ts";
+import { RunObservers } from "../../sim/observe/observers.ts";
 import { type Plan, planOf } from "../../sim/plan/plan.ts";
 import { World } from "../../sim/world.ts";
 import type { PartitionId } from "../../src/core/base/ids.ts";
@@ -68,7 +68,7 @@ export class FinishedRun {
   readonly leader: Computer;
   readonly follower: Computer;
   readonly topic: string;
-  #observers = new Observers([], 0);
+  #observers = new RunObservers([], 0);
 
   constructor() {
     shared ??= runToEnd();
@@ -96,7 +96,7 @@ export class FinishedRun {
   }
 
   watch(checker: Observer): void {
-    this.#observers = new Observers([checker], 0);
+    this.#observers = new RunObservers([checker], 0);
     if (checker === this.truth) {
       shared = null;
       return;

@@ -3,8 +3,8 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { FoundingTracker } from "../../sim/checks/clusters/foundings.ts";
-import { History } from "../../sim/clients/history.ts";
-import type { Answer } from "../../sim/cluster/requests.ts";
+import { CallHistory } from "../../sim/clients/history.ts";
+import type { ShortAnswer } from "../../sim/cluster/requests.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../src/core/base/ids.ts";
 import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
@@ -15,7 +15,7 @@ import { appendedAt, asked } from "./entries.ts";
 let violations: Violation[];
 let foundings: FoundingTracker;
 let nodes: Computer[];
-let history: History;
+let history: CallHistory;
 let stage: { now: Instant } & Record<string, unknown>;
 
 const instanceOf = (name: NodeId, digit: string): MemberId => memberId(name, digit.repeat(32));
@@ -39,7 +39,7 @@ beforeEach(() => {
     const raft = { ...status(name, { term: 1 }), self: instanceOf(name, String(place)) };
     return { name, place, life: 1, raft, disk: {}, host: null } as unknown as Computer;
   });
-  history = new History();
+  history = new CallHistory();
   foundings = founding();
 });
 
@@ -94,7 +94,7 @@ const append = { kind: "append", records: [1], producerId: 0 } as never;
 
 /** Somebody appends, and the node says that it is done. */
 function serve(node: Computer, request: number): void {
-  foundings.answered(node, { kind: "done", requestId: request as RequestId } as Answer);
+  foundings.answered(node, { kind: "done", requestId: request as RequestId } as ShortAnswer);
   const call = asked({ question: append, span: [0, 1], facts: appendedAt(2) });
   const answered = { ...call, answeredAs: request as RequestId };
   history.calls.push(answered);

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { MISSING } from "../../sim/checks/history/client-log.ts";
 import { checkHistory } from "../../sim/checks/history/history.ts";
 import type { Property } from "../../sim/checks/violation.ts";
-import { type Call, History, type Question } from "../../sim/clients/history.ts";
+import { CallHistory, type ClientQuestion, type HistoryCall } from "../../sim/clients/history.ts";
 import type { LogIndex, Offset, PartitionId } from "../../src/core/base/ids.ts";
 import { appendedAt, asked, NODE } from "./entries.ts";
 
@@ -13,7 +13,7 @@ describe.each([
   [7, "orders"],
 ])("partition %i", (id, topic) => {
   const place = id === 0 ? { kind: "append" } : { kind: "topic-append", topic, partition: 0 };
-  const send = (records: number[], more = {}): Call => {
+  const send = (records: number[], more = {}): HistoryCall => {
     const question = {
       ...place,
       records,
@@ -23,16 +23,21 @@ describe.each([
       expectedEndOffset: null,
       ...more,
     };
-    return asked({ question: question as Question, span: [0, 1], outcome: "unknown" });
+    return asked({ question: question as ClientQuestion, span: [0, 1], outcome: "unknown" });
   };
-  const acked = (record: number, offset: number, at = 0): Call =>
+  const acked = (record: number, offset: number, at = 0): HistoryCall =>
     asked({ question: send([record]).question, span: [at, at + 1], facts: appendedAt(1, offset) });
-  const produced = (record: number, sequence: number): Call =>
+  const produced = (record: number, sequence: number): HistoryCall =>
     send([record], { producerId: 1, sequence });
   const sent = [send([1, 2])];
 
   /** The partition has `records` in one entry, and a reader gets `read` at the offsets `at`. */
-  function check(calls: Call[], records: number[], read: number[] = [], at = [0, 1]): Property[] {
+  function check(
+    calls: HistoryCall[],
+    records: number[],
+    read: number[] = [],
+    at = [0, 1],
+  ): Property[] {
     const batches = [{ index: 1 as LogIndex, offset: 0, end: records.length }];
     const log = {
       id: id as PartitionId,
@@ -47,7 +52,9 @@ describe.each([
     };
     const seen = read.map((record, nth) => ({ record, offset: at[nth] as Offset }));
     const poll = { partition: id, node: NODE, from: 0, records: seen, at: 0 };
-    return checkHistory({ ...new History(), calls }, [log], [poll]).map(({ property }) => property);
+    return checkHistory({ ...new CallHistory(), calls }, [log], [poll]).map(
+      ({ property }) => property,
+    );
   }
 
   test("appends may share an entry, and one without an answer may be missing", () => {

@@ -1,14 +1,14 @@
 // The log fuzzer accepts the refusal of a read only if the log's queue of reads was full.
 
 import { expect, test } from "vitest";
-import { LogReads } from "../../sim/fuzzers/log/log-reads.ts";
+import { FuzzedReads } from "../../sim/fuzzers/log/log-reads.ts";
 import type { LogIndex } from "../../src/core/base/ids.ts";
 import { LOG_START } from "../../src/core/entries/entry.ts";
 
 const WAITING_MAX = 2;
 
 function refuseAfter(openCount: number): void {
-  const reads = new LogReads({ entries: [] } as never, LOG_START);
+  const reads = new FuzzedReads({ entries: [] } as never, LOG_START);
   const ask = () => reads.all({ kind: "index", index: 1 as LogIndex });
   for (let nth = 0; nth < openCount; nth++) ask();
   const fault = { code: "overloaded", what: "log reads", retryAfterMs: 50 } as const;

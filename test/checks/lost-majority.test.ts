@@ -3,7 +3,12 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { LostMajority } from "../../sim/checks/clusters/lost-majority.ts";
-import { type Call, type Facts, History, type Question } from "../../sim/clients/history.ts";
+import {
+  CallHistory,
+  type ClientQuestion,
+  type Facts,
+  type HistoryCall,
+} from "../../sim/clients/history.ts";
 import { AUDITOR_BASE } from "../../sim/clients/workload.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
@@ -17,12 +22,12 @@ const REPORT: Notice = { level: "error", what: "majority-lost", facts: {} };
 
 let violations: Violation[];
 let nodes: Computer[];
-let history: History;
+let history: CallHistory;
 let watch: LostMajority;
 
 beforeEach(() => {
   violations = [];
-  history = new History();
+  history = new CallHistory();
   const host = { status: () => ({ startOffset: 0 }) };
   nodes = [N1, N2, N3].map((name, place) => {
     const raft = { ...status(name, { term: 1 }), self: IDS[place], membership };
@@ -44,7 +49,7 @@ function empty(...places: readonly number[]): void {
   }
 }
 
-const audited = (call: Call): Call => ({ ...call, client: AUDITOR_BASE });
+const audited = (call: HistoryCall): HistoryCall => ({ ...call, client: AUDITOR_BASE });
 const found = () => violations.map(({ property, node }) => [property, node]);
 
 test("a node without a majority has to report it after each restart", () => {
@@ -59,7 +64,7 @@ test("a node without a majority has to report it after each restart", () => {
 });
 
 test("a minority with empty disks loses no acknowledged record, and needs no report", () => {
-  const question = { kind: "append", records: [5] } as unknown as Question;
+  const question = { kind: "append", records: [5] } as unknown as ClientQuestion;
   const facts = { kind: "read", records: [{ record: 4 }] } as unknown as Facts;
   history.calls.push(asked({ question, span: [1, 2], facts: appendedAt(1) }));
   history.calls.push(audited(asked({ question: { kind: "check-tail" }, span: [3, 4], facts })));

@@ -1,11 +1,11 @@
 // Copies that the checker of the mirror must refuse, each beside one that it must accept.
 
 import { expect, test } from "vitest";
-import { MirroredTopic } from "../../sim/checks/history/mirrored-topic.ts";
+import { MirroredHistory } from "../../sim/checks/history/mirrored-topic.ts";
 
 /** "a" sets that key, and "-a" deletes it. The serials begin at 1. */
 function written(isCompacted: boolean, ...writes: string[]) {
-  const topic = new MirroredTopic("t", isCompacted);
+  const topic = new MirroredHistory("t", isCompacted);
   for (const [offset, write] of writes.entries()) {
     const value = write.startsWith("-") ? null : `${offset}`;
     topic.committed({ serial: offset + 1, partition: 0, offset, key: write.slice(-1), value });

@@ -20,14 +20,14 @@ import { KafkaResponses } from "../../sim/checks/kafka/kafka-responses.ts";
 import { ConfirmedReads } from "../../sim/checks/raft/confirmed-reads.ts";
 import { CopyRounds } from "../../sim/checks/raft/copy-rounds.ts";
 import { LedTerms } from "../../sim/checks/raft/led-terms.ts";
-import { Limits } from "../../sim/checks/raft/limits.ts";
+import { LimitsChecker } from "../../sim/checks/raft/limits.ts";
 import { WireCopies } from "../../sim/checks/raft/wire-copies.ts";
 import { RecordTimes } from "../../sim/checks/retention/record-times.ts";
 import { clockErrorMs, RetentionWatch } from "../../sim/checks/retention/retention.ts";
 import { StoredObjects } from "../../sim/checks/retention/stored-objects.ts";
-import { Trims } from "../../sim/checks/retention/trims.ts";
+import { TrimsChecker } from "../../sim/checks/retention/trims.ts";
 import { CountingMachines } from "../../sim/checks/state/counting-machine.ts";
-import type { Question } from "../../sim/clients/history.ts";
+import type { ClientQuestion } from "../../sim/clients/history.ts";
 import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
 import { entriesIn } from "../../sim/cluster/node-files.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
@@ -164,7 +164,7 @@ mustFail(({ groups }) => new ClassicGroups(groups), {
 mustFail((truth) => new ClientHistory(truth, PLAIN_VALUES), {
   "group-skips": (r) => {
     const question = { kind: "group-work", partition: { id: 1 }, from: 5, end: 6, startOffset: 0 };
-    r.stage.history.calls.push(asked({ question: question as Question, span: [0, 1] }));
+    r.stage.history.calls.push(asked({ question: question as ClientQuestion, span: [0, 1] }));
     r.event("atEnd");
   },
 });
@@ -266,7 +266,7 @@ mustFail(() => new OpenRequests(), {
   },
 });
 
-mustFail((truth) => new Limits(truth), {
+mustFail((truth) => new LimitsChecker(truth), {
   bounded: (r) => r.repeat(20, () => r.turn({ peers: [{ inFlight: 1e6 }] })),
   "full-refuses": (r) =>
     r
@@ -320,7 +320,7 @@ mustFail(() => new DiscoveryWatch(), {
   },
 });
 
-mustFail((truth) => new Trims(truth, PLAN), {
+mustFail((truth) => new TrimsChecker(truth, PLAN), {
   "trim-agreed": (r) => r.sends({ ...aheadBy(0), startOffset: 1 }),
 });
 

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { BoundedAborts } from "../../sim/checks/outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "../../sim/checks/outcomes/bounded-disk.ts";
 import { IdleWork } from "../../sim/checks/outcomes/idle-work.ts";
-import { Progress } from "../../sim/checks/outcomes/progress.ts";
+import { ProgressChecker } from "../../sim/checks/outcomes/progress.ts";
 import { FREED_WITHIN_MS, RoomToWork } from "../../sim/checks/outcomes/room-to-work.ts";
 import { StableTerm } from "../../sim/checks/outcomes/stable-term.ts";
 import { concat, type FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
@@ -13,7 +13,7 @@ import { archiveFile } from "../../src/core/log/format/file-names.ts";
 import { entriesAfter } from "../core/log/driver.ts";
 import { FinishedRun, mustFail } from "./finished-run.ts";
 
-mustFail((truth) => new Progress(truth), {
+mustFail((truth) => new ProgressChecker(truth), {
   divergence: (r) => r.commit({}),
   "records-held": (r) =>
     r.set(r.leader.host, { log: () => ({ startIndex: r.truth.committed.lastIndex }) }),

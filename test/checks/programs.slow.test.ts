@@ -3,7 +3,7 @@
 
 import { afterEach, expect, test, vi } from "vitest";
 import { OBJECT_PREFIX } from "../../sim/checks/retention/stored-objects.ts";
-import { History } from "../../sim/clients/history.ts";
+import { CallHistory } from "../../sim/clients/history.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { sleep } from "../../sim/programs/program-host.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
@@ -165,13 +165,13 @@ test.each([
   ["anybody else", "record-ends"],
 ])("a waiting retry that %s trims: %s", async (who, property) => {
   const name = "jobs-0.retry-1h.jobs-0";
-  const begin = vi.spyOn(History.prototype, "begin");
+  const begin = vi.spyOn(CallHistory.prototype, "begin");
   const { checkTail, read } = Topic.prototype;
   // The program reads one retry to see whether work is left. The trim itself reads them all.
   vi.spyOn(Topic.prototype, "read").mockImplementation(async function* (this: Topic, options) {
     if (this.name === name && options?.limit === 1) {
       const endOffset = await this.trim(await checkTail.call(this), { force: true });
-      const history = begin.mock.contexts[0] as History;
+      const history = begin.mock.contexts[0] as CallHistory;
       if (who === "the operator") history.roomTrims.push({ name, partition: 0, endOffset });
     }
     yield* read.call(this, options);

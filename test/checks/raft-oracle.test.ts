@@ -1,11 +1,11 @@
 // The oracle of the Raft fuzzer, on replies that name a loss which the disk does not have.
 
 import { expect, test } from "vitest";
-import { Cluster, type ClusterNode } from "../../sim/fuzzers/raft/cluster.ts";
+import { type ClusterNode, RaftCluster } from "../../sim/fuzzers/raft/cluster.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 function send(wasCopy: boolean, conflict: object | null, more = {}): void {
-  const { oracle, nodes } = new Cluster(2);
+  const { oracle, nodes } = new RaftCluster(2);
   const [node, peer] = nodes as [ClusterNode, ClusterNode];
   const reply = { kind: "append-reply", term: 0, round: 1, matchIndex: 0, conflict, loss: 2 ** 31 };
   oracle.checkPromise({ ...node, wasCopy }, peer.name, { ...reply, ...more } as RaftMessage);

@@ -4,7 +4,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import { ReplicatedState } from "../../sim/checks/state/replicated-state.ts";
-import type { Finding } from "../../sim/checks/violation.ts";
+import type { CheckFinding } from "../../sim/checks/violation.ts";
 import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, Offset, Term } from "../../src/core/base/ids.ts";
 import type { Control, EntryHead } from "../../src/core/entries/entry.ts";
@@ -50,13 +50,13 @@ function checkpointAt(index: number): Checkpoint {
   return { at: at.at, state: encodeStateAt(at, EMPTY_BYTES) };
 }
 
-let findings: Finding[];
+let findings: CheckFinding[];
 let committed: CommittedLog;
 let meaning: ReplicatedState;
 
 beforeEach(() => {
   findings = [];
-  const report = (finding: Finding) => void findings.push(finding);
+  const report = (finding: CheckFinding) => void findings.push(finding);
   committed = new CommittedLog(report);
   meaning = new ReplicatedState(committed, PRODUCERS_MAX, report);
   for (const head of HEADS) committed.extend(head, N1, 1 as Term);

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { GivenSettings } from "../../sim/checks/outcomes/given-settings.ts";
+import { GivenSettingsHold } from "../../sim/checks/outcomes/given-settings.ts";
 import { SecondCheckpoint } from "../../sim/checks/outcomes/second-checkpoint.ts";
 import { ReportedLogs } from "../../sim/checks/raft/reported-logs.ts";
 import { TransactionTimeouts } from "../../sim/checks/state/transaction-timeouts.ts";
@@ -88,7 +88,7 @@ const checkpoints = (...indexes: number[]) => indexes.map((at) => checkpointFile
 const DAYS = 5 * 86_400_000;
 const SETTING = { changes: { "transactional-id-expiry-ms": DAYS } };
 
-mustFail((truth) => new GivenSettings(truth), {
+mustFail((truth) => new GivenSettingsHold(truth), {
   "settings-agreed": (r) => {
     r.set(r.stage, { plan: { ...PLAN, givenMs: [DAYS, DAYS, DAYS] } });
     r.control("settings", SETTING).event("atEnd");
@@ -97,14 +97,14 @@ mustFail((truth) => new GivenSettings(truth), {
   },
 });
 
-mustFail((truth) => new GivenSettings(truth), {
+mustFail((truth) => new GivenSettingsHold(truth), {
   "settings-agreed": (r) => {
     const options = { ...PLAN.options };
     r.set(r.stage, { plan: { ...PLAN, options, givenMs: [DAYS, DAYS, DAYS] } });
   },
 });
 
-mustFail((truth) => new GivenSettings(truth), {
+mustFail((truth) => new GivenSettingsHold(truth), {
   "settings-agreed": (r) => {
     const set = (ms: number) => {
       r.set(r.stage, { plan: { ...PLAN, givenMs: [DAYS, ms, DAYS] } });

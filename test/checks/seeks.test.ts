@@ -3,20 +3,20 @@
 
 import { describe, expect, test } from "vitest";
 import { checkSeeks } from "../../sim/checks/history/seeks.ts";
-import type { Consistency, Facts, Question } from "../../sim/clients/history.ts";
+import type { ClientQuestion, Facts, Freshness } from "../../sim/clients/history.ts";
 import type { Offset } from "../../src/core/base/ids.ts";
 import { asked, headsOf, NODE } from "./entries.ts";
 
 /** Batches at offsets 0, 2 and 3, the second and the third of one time. */
 const LOG = headsOf({ time: 100, count: 2 }, { time: 150, count: 1 }, { time: 150, count: 1 });
 
-type From = Extract<Question, { kind: "seek" }>["from"];
+type From = Extract<ClientQuestion, { kind: "seek" }>["from"];
 
 function seek(
   from: From,
   offsets: readonly number[],
   endOffset = 4,
-  consistency: Consistency = "local",
+  consistency: Freshness = "local",
 ) {
   const records = offsets.map((offset) => ({ offset: offset as Offset, record: offset + 1 }));
   const reported = { node: NODE, life: 1, records, endOffset: endOffset as Offset };

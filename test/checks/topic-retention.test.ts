@@ -2,9 +2,9 @@
 
 import { expect, test } from "vitest";
 import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
-import { TopicRetention } from "../../sim/checks/retention/topic-retention.ts";
+import { TopicRetentionModel } from "../../sim/checks/retention/topic-retention.ts";
 import { TopicModel } from "../../sim/checks/state/topic-model.ts";
-import type { ClientRequest } from "../../sim/cluster/requests.ts";
+import type { ShortRequest } from "../../sim/cluster/requests.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { nameOf } from "../../sim/world/server.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/core/base/ids.ts";
@@ -36,7 +36,11 @@ function trimmed(
   voters = [0, 1, 2],
 ) {
   const committed = new CommittedLog(() => undefined);
-  const retention = new TopicRetention(new TopicModel(committed, () => undefined), committed, plan);
+  const retention = new TopicRetentionModel(
+    new TopicModel(committed, () => undefined),
+    committed,
+    plan,
+  );
   const heads = headsOf(...Array.from({ length: 13 }, (_, at) => ({ time: at + 1 })));
   const settings = { ...TOPIC_SETTINGS, ...limits };
   const change = { kind: "create", name: "t", partitions: 1, settings } as const;
@@ -49,7 +53,7 @@ function trimmed(
   const topic = { name: "t", partition: 0 };
   for (let offset = 0; offset < 10; offset++) {
     const draft = { kind: "records", bodyCrc: offset + 1 };
-    const request = { kind: "append", topic, draft } as unknown as ClientRequest;
+    const request = { kind: "append", topic, draft } as unknown as ShortRequest;
     retention.offered(request, (offset * SECOND) as Instant, () => [voters, 3]);
     const partition = { id: P1, offset: offset as Offset, count: 1 };
     const records = { kind: "topic-records", partition, bodyLength: 904, bodyCrc: offset + 1 };
@@ -59,7 +63,7 @@ function trimmed(
     const partition = { id: P1, keptFrom: 1 as LogIndex };
     const control = { kind: "trim", startOffset: startOffset as Offset, partition } as const;
     const request = { kind: "append", topic, draft: { kind: "trim", control } };
-    if (isRequested) retention.offered(request as unknown as ClientRequest, 0 as Instant);
+    if (isRequested) retention.offered(request as unknown as ShortRequest, 0 as Instant);
     const members = voters.map((n) => ({ id: memberId(nameOf(n), "0".repeat(32)), address: "" }));
     const membership = membershipOf(members);
     add(heads[11], { kind: "membership", control: { kind: "membership", membership } }, 9 * SECOND);

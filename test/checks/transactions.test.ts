@@ -5,10 +5,10 @@ import { expect, test } from "vitest";
 import type { PartitionLog } from "../../sim/checks/history/client-log.ts";
 import { checkTransactions } from "../../sim/checks/history/transactions.ts";
 import type { Property } from "../../sim/checks/violation.ts";
-import type { Transaction } from "../../sim/clients/history.ts";
+import type { ClientTransaction } from "../../sim/clients/history.ts";
 
 const LOG = { topic: "in", ordinal: 0, records: [1, 2, 3], isCompacted: false };
-const USUAL: Transaction = {
+const USUAL: ClientTransaction = {
   producer: "p",
   records: [1, 2],
   consumed: [],
@@ -19,7 +19,7 @@ const USUAL: Transaction = {
 const copies = (...consumed: number[]) => ({ records: [], consumed });
 
 function check(
-  transactions: Partial<Transaction>[],
+  transactions: Partial<ClientTransaction>[],
   got: number[],
   isConsumed = false,
   /** When a trim removes the first two records. The read is at 5. */

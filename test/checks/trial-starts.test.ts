@@ -1,10 +1,10 @@
 // The checker that opens copies of disks. Each case runs a calm plan, and shows it a changed disk.
 
 import { expect, test } from "vitest";
-import { Contradiction, TrialLog } from "../../sim/checks/disk/trial-log.ts";
+import { TrialFailure, TrialLog } from "../../sim/checks/disk/trial-log.ts";
 import { optionsOf, TrialStarts } from "../../sim/checks/disk/trial-starts.ts";
 import { Copy } from "../../sim/fuzzers/archive/copy.ts";
-import { History } from "../../sim/fuzzers/archive/history.ts";
+import { ArchiveHistory } from "../../sim/fuzzers/archive/history.ts";
 import { pointAt } from "../../sim/fuzzers/log/log-model.ts";
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
@@ -32,11 +32,11 @@ test("copy-starts can fail: a log that returns other entries than were written i
   const copy = new TrialLog(optionsOf(PLAN, member, new Prng("1")), disk.writtenImage());
   copy.open();
   const other = entry(3, 2);
-  expect(() => copy.checkRead([other], other, new Prng("1"))).toThrow(Contradiction);
+  expect(() => copy.checkRead([other], other, new Prng("1"))).toThrow(TrialFailure);
 });
 
 test("copy-starts can fail: a read by time that skips an archived entry is found", () => {
-  const [history, prng] = [new History(), new Prng("1")];
+  const [history, prng] = [new ArchiveHistory(), new Prng("1")];
   const source = new Copy(history, prng);
   source.open();
   while (history.entries.length < 60) history.extend(prng);
@@ -67,7 +67,7 @@ test("copy-starts can fail: a read by time that skips an archived entry is found
     for (let nth = 0; nth < 20; nth++) copy.checkRead(logged, ofDefault, prng);
   };
   readFromFirst(0);
-  expect(() => readFromFirst(1)).toThrow(Contradiction);
+  expect(() => readFromFirst(1)).toThrow(TrialFailure);
 });
 
 test.each([

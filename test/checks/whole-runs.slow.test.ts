@@ -4,7 +4,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
 import { SimComputer } from "../../sim/cluster/computer.ts";
-import type { ClientRequest } from "../../sim/cluster/requests.ts";
+import type { ShortRequest } from "../../sim/cluster/requests.ts";
 import { SimDiscovery } from "../../sim/cluster/sim-discovery.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
@@ -48,7 +48,7 @@ const OFFLOADING = {
 const GOSSIP = { discovery: { expect: 3 }, healAtMs: 4000 };
 
 /** The nodes take such requests, and never answer them. */
-function swallow(kind: ClientRequest["kind"]): void {
+function swallow(kind: ShortRequest["kind"]): void {
   vi.spyOn(SimComputer.prototype, "offer").mockImplementation(function (
     this: SimComputer,
     request,

@@ -1,7 +1,7 @@
 // A client finds the server that can answer, whatever its other calls do meanwhile.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { Server } from "../../src/api/proto/generated/messages.ts";
+import type { ServerAddress } from "../../src/api/proto/generated/messages.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
 import { Routes } from "../../src/client/connection/routes.ts";
 import { CairnError } from "../../src/client/errors.ts";
@@ -23,7 +23,7 @@ test.each([2, 3, 4, 6])(
     const spy = vi.spyOn(Channel.prototype, "servers").mockImplementation(async function (
       this: Channel,
     ) {
-      return [{ rpcAddr: this.address, isLeader: this.address === leader } as Server];
+      return [{ rpcAddr: this.address, isLeader: this.address === leader } as ServerAddress];
     });
     onTestFinished(() => spy.mockRestore());
     for (let nth = 0; nth < count; nth++) {

@@ -2,7 +2,7 @@
 // continues with the same sequences, and gets the offset of each.
 
 import { expect, test } from "vitest";
-import type { Call } from "../../sim/clients/history.ts";
+import type { HistoryCall } from "../../sim/clients/history.ts";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
@@ -11,7 +11,7 @@ import { BATCHES_REMEMBERED } from "../../src/core/state/producers.ts";
 const BATCHES = 256;
 
 class Calls implements Observer {
-  #calls: readonly Call[] = [];
+  #calls: readonly HistoryCall[] = [];
 
   attach(stage: Stage): void {
     this.#calls = stage.history.calls;

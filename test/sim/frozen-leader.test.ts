@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { planOf } from "../../sim/plan/plan.ts";
-import { outcomeOf, type Program, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
+import { outcomeOf, ProgramHost, type SimProgram, sleep } from "../../sim/programs/program-host.ts";
 import { clusterPlanOf } from "../../sim/tools/app/app-plan.ts";
 import { provideTimers } from "../../sim/tools/app/runtime/app-timers.ts";
 import { World } from "../../sim/world.ts";
@@ -24,7 +24,7 @@ test.each(CASES)(
   "%s finds the new leader, although its %s allows one attempt",
   async (_, limit, call) => {
     const successes: boolean[] = [];
-    const program: Program = async ({ connect, loop }) => {
+    const program: SimProgram = async ({ connect, loop }) => {
       provideTimers(loop, () => loop.wallMs);
       await sleep(1000);
       const client = connect(limit === "timeoutMs" ? { timeoutMs: 1000 } : {});

@@ -3,9 +3,9 @@
 
 import { expect, test } from "vitest";
 import { mirrorMain } from "../../sim/commands/mirror-main.ts";
-import { drawMirrorPlan, type Scene } from "../../sim/mirror/mirror-plan.ts";
+import { drawMirrorPlan, type MirrorScene } from "../../sim/mirror/mirror-plan.ts";
 import { runMirrorPlan } from "../../sim/mirror/mirror-run.ts";
-import type { Situation } from "../../sim/mirror/situations.ts";
+import type { MirrorSituation } from "../../sim/mirror/situations.ts";
 import { cases } from "../effort.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
@@ -27,7 +27,7 @@ test("a seed gives the same story again", async () => {
   expect(await command("--seed", "1", "--scene", "fault")).toEqual(first);
 });
 
-test.each<[Scene, Situation]>([
+test.each<[MirrorScene, MirrorSituation]>([
   ["trim-race", "a late request is stored"],
   ["deletion-race", "the target deletes a topic"],
   ["interrupted-copy", "the mirror stops: missed-deletions"],

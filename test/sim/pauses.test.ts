@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
-import type { Moment } from "../../sim/plan/plan.ts";
+import type { CrashMoment } from "../../sim/plan/plan.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
@@ -120,7 +120,7 @@ class Struck implements Observer {
       this.#votesSent.add(`${from.name} ${to} ${message.term}`);
   }
 
-  momentStruck(node: Computer, moment: Moment): void {
+  momentStruck(node: Computer, moment: CrashMoment): void {
     this.struck.push(moment);
     const { raft } = node;
     if (raft === null) return;

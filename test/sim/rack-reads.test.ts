@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { batchesIn } from "../../sim/programs/kafka/kafka-reader.ts";
 import { KafkaSocket } from "../../sim/programs/kafka/kafka-socket.ts";
-import { type Environment, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
+import { type ProgramEnvironment, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
 import { World } from "../../sim/world.ts";
 import { brokerIdsOf } from "../../src/api/kafka/broker/cluster.ts";
 import { ApiVersions, Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
@@ -28,7 +28,7 @@ interface Asked {
 /** The result names records by their offsets, and brokers by their positions in the cluster. */
 type Outcome = { offsets: number[] } | { sentTo: number } | { errorCode: number };
 
-async function clusterOf({ context, connect, partsFor, stage }: Environment) {
+async function clusterOf({ context, connect, partsFor, stage }: ProgramEnvironment) {
   const { computers } = context;
   const ids = [...brokerIdsOf(computers.map(({ name }) => name)).values()];
   const client = connect({ addresses: [computers[LEADER]?.address ?? ""] });
@@ -70,7 +70,7 @@ type Cluster = Awaited<ReturnType<typeof clusterOf>>;
 
 /** The topic `orders` has one record. The run ends with `work`: auditors would not know its records. */
 async function run(draft: Partial<PlanDraft>, work: (cluster: Cluster) => Promise<void>) {
-  const program = async (environment: Environment) => {
+  const program = async (environment: ProgramEnvironment) => {
     await work(await clusterOf(environment));
     const { stage } = environment;
     stage.report({ property: "done", facts: [], at: stage.now, node: null });

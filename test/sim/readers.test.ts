@@ -2,7 +2,7 @@
 // later if not.
 
 import { expect, test } from "vitest";
-import type { Answer } from "../../sim/cluster/requests.ts";
+import type { ShortAnswer } from "../../sim/cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
@@ -93,7 +93,7 @@ class Installed implements Observer {
     this.#commitIndex = raft.commitIndex;
   }
 
-  answered({ name }: Computer, { kind }: Answer): void {
+  answered({ name }: Computer, { kind }: ShortAnswer): void {
     const isRead = name === "n2" && (kind === "fetched" || kind === "fault");
     if (isRead) this.#answeredAt.push(this.#stage?.now ?? 0);
   }

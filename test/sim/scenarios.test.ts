@@ -4,9 +4,9 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, describe, expect, test } from "vitest";
-import type { Call } from "../../sim/clients/history.ts";
+import type { HistoryCall } from "../../sim/clients/history.ts";
 import { recordsIn } from "../../sim/clients/sim-packing.ts";
-import type { Answer, ClientRequest } from "../../sim/cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../sim/cluster/requests.ts";
 import { readPlan } from "../../sim/commands/command-line.ts";
 import { scenariosIn } from "../../sim/commands/scenarios.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
@@ -50,7 +50,7 @@ class LibraryAnswers implements Observer {
   /** What workers have stored with their offsets. */
   readonly notes = new Set<string>();
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     const control = request.kind === "append" ? request.draft.control : undefined;
     if (request.kind === "append" && request.topic) this.appendedTo.add(request.topic.name);
     if (control?.kind === "group" && control.change.kind === "commit")
@@ -59,7 +59,7 @@ class LibraryAnswers implements Observer {
       this.#ends.set(request.requestId, control.change.id);
   }
 
-  answered({ name }: Computer, answer: Answer): void {
+  answered({ name }: Computer, answer: ShortAnswer): void {
     if (answer.requestId < REQUEST_IDS) return;
     if (answer.kind === "fault") this.faults.push(answer.fault.code);
     const id = this.#ends.get(answer.requestId);
@@ -134,7 +134,7 @@ class Archives implements Observer {
     this.hasOfferedPurged ||= summary?.marks.some(({ purgedTo }) => purgedTo > 0) === true;
   }
 
-  answered({ name }: Computer, answer: Answer): void {
+  answered({ name }: Computer, answer: ShortAnswer): void {
     if (answer.kind === "fault") this.events.push(`${name} ${answer.fault.code}`);
     if (
       name !== "n0" ||
@@ -273,11 +273,11 @@ class Dangers implements Observer {
     this.firstReplies.set(name, message.conflict === null ? "confirmation" : "refusal");
   }
 
-  offered({ name }: Computer, { kind, requestId }: ClientRequest): void {
+  offered({ name }: Computer, { kind, requestId }: ShortRequest): void {
     if (kind === "fetch") this.#openReads.set(requestId, name);
   }
 
-  answered(_node: Computer, { requestId }: Answer): void {
+  answered(_node: Computer, { requestId }: ShortAnswer): void {
     this.#openReads.delete(requestId);
   }
 
@@ -306,7 +306,7 @@ class Dangers implements Observer {
     this.#cuts--;
   }
 
-  returned(call: Call): void {
+  returned(call: HistoryCall): void {
     if (call.facts?.kind === "fault" && call.facts.code === "other-cluster")
       this.misdirectedCalls++;
     if (call.facts?.kind === "fault" && call.facts.code === "damaged") this.damagedReads++;
@@ -364,7 +364,7 @@ class Serving implements Observer {
     if (this.#cuts > 0 && raft?.role === "leader") this.#terms.add(raft.term);
   }
 
-  returned(call: Call): void {
+  returned(call: HistoryCall): void {
     if (call.question.kind !== "append" || call.outcome !== "ok") return;
     if (this.#cuts > 0) this.#gap();
     this.#acked++;

@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import type { Answer } from "../../sim/cluster/requests.ts";
+import type { ShortAnswer } from "../../sim/cluster/requests.ts";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
@@ -71,7 +71,7 @@ test("Disks that are full of topics' records have room again after a trim", () =
     return { kind: "disk-filled", node, roomBytes: 4096, atMs: 1200 } as const;
   });
   let refused = 0;
-  const answered = (_: unknown, answer: Answer) => {
+  const answered = (_: unknown, answer: ShortAnswer) => {
     if (answer.kind === "fault" && answer.fault.code === "disk-full") refused++;
   };
   run({ operations: WORK, mishaps: filled }, [{ answered }]);
@@ -110,7 +110,7 @@ test("Members compact a topic at different times, and deleted keys do not come b
     { kind: "stop", node: 1, atMs: 5000, downMs: 200 },
   ];
   let compacted = 0;
-  const answered = (_: unknown, answer: Answer) => {
+  const answered = (_: unknown, answer: ShortAnswer) => {
     if (answer.kind !== "fetched") return;
     for (const { isCompacted } of answer.entries) if (isCompacted === true) compacted++;
   };

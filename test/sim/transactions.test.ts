@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
 import { planOf } from "../../sim/plan/plan.ts";
-import { Worker } from "../../sim/programs/transactions/worker.ts";
+import { TransactionWorker } from "../../sim/programs/transactions/worker.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
 
 const SCENARIO = new URL("../../scenarios/clients/late-end-of-a-transaction.json", import.meta.url);
@@ -23,7 +23,7 @@ test("a late EndTxn tears the next transaction in Kafka's old protocol", async (
 });
 
 test("transaction-ends can fail", async () => {
-  vi.spyOn(Worker.prototype, "timeoutMs", "get").mockReturnValue(600_000);
+  vi.spyOn(TransactionWorker.prototype, "timeoutMs", "get").mockReturnValue(600_000);
   expect(await violationWith({ writers: ["cairn"], faults: ["crash"], times: 1 })).toBe(
     "transaction-ends",
   );

@@ -13,7 +13,7 @@ import {
 } from "../../../src/core/base/ids.ts";
 import { type Entry, recordCount } from "../../../src/core/entries/entry.ts";
 import type { CursorInfo } from "../../../src/core/ports/client-requests.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { GroupAnswers } from "../answers/groups.ts";
 import { contradict, REST_ON_LOG } from "../answers/refusals.ts";
@@ -32,11 +32,11 @@ import type { Property } from "../violation.ts";
 import { isCompleted } from "./completed-defaults.ts";
 import { byPartition, fetchOf } from "./fetch-parts.ts";
 
-type AnswerOf<Kind extends Answer["kind"]> = Extract<Answer, { kind: Kind }>;
+type AnswerOf<Kind extends ShortAnswer["kind"]> = Extract<ShortAnswer, { kind: Kind }>;
 
 /** The parts of a request that its answer is checked against. */
 interface Asked {
-  readonly request: ClientRequest;
+  readonly request: ShortRequest;
   /** The end of all committed records at the time of the request. */
   readonly endOffset: Offset;
   /** The last of all committed entries. */
@@ -106,7 +106,7 @@ export class Answers extends Checker {
     for (const asked of untaken) asked.taken = raft?.commitIndex ?? null;
   }
 
-  offered({ name: node }: Computer, request: ClientRequest): void {
+  offered({ name: node }: Computer, request: ShortRequest): void {
     const { commitIndex = NO_INDEX, term = NO_TERM } = this.#safety.lastSeen(node) ?? {};
     // The answer is still one to the request that is cancelled.
     if (request.kind === "cancel") {
@@ -170,7 +170,7 @@ export class Answers extends Checker {
     this.#found("reader-hears", node, first, second);
   }
 
-  answered({ name: node, raft, host }: Computer, answer: Answer): void {
+  answered({ name: node, raft, host }: Computer, answer: ShortAnswer): void {
     // If a node commits and stops in one turn, only its status shows that commit.
     const stoppedAt = (raft === null ? host?.status().commitIndex : null) ?? NO_INDEX;
     const asked = this.#asked.get(node)?.get(answer.requestId) ?? null;
@@ -183,7 +183,7 @@ export class Answers extends Checker {
     this.#asked.get(node)?.delete(answer.requestId);
   }
 
-  #check(node: NodeId, answer: Answer, asked: Asked | null, stoppedAt: LogIndex): void {
+  #check(node: NodeId, answer: ShortAnswer, asked: Asked | null, stoppedAt: LogIndex): void {
     const isForTopic = asked !== null && isAboutTopics(asked.request);
     if (isForTopic) this.#checkTopics(node, answer, asked, stoppedAt);
     switch (answer.kind) {
@@ -220,7 +220,7 @@ export class Answers extends Checker {
     }
   }
 
-  #checkTopics(node: NodeId, answer: Answer, of: Asked, stoppedAt: LogIndex): void {
+  #checkTopics(node: NodeId, answer: ShortAnswer, of: Asked, stoppedAt: LogIndex): void {
     const { request, commitIndex, lastIndex, taken } = of;
     const now = Math.max(this.#safety.lastSeen(node)?.commitIndex ?? 0, stoppedAt) as LogIndex;
     const asked = { request, own: commitIndex, taken: taken ?? now, all: lastIndex };

@@ -11,7 +11,7 @@ import type {
   GroupRequest,
 } from "../../../src/core/groups/group-requests.ts";
 import { assignmentOf } from "../../clients/classic-member.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroupModel } from "../state/group-model.ts";
@@ -42,7 +42,7 @@ export class ClassicGroups extends Checker {
     this.#model = model;
   }
 
-  offered(node: Computer, message: ClientRequest): void {
+  offered(node: Computer, message: ShortRequest): void {
     if (message.kind !== "group-member") return;
     const { request, requestId } = message;
     if (request.kind === "leave") this.#left.add(request.member);
@@ -53,7 +53,7 @@ export class ClassicGroups extends Checker {
     this.#open.set(`${node.name} ${requestId}`, { request, at: this.stage.now, ...known });
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     if (this.#open.size === 0) return;
     const key = `${node.name} ${answer.requestId}`;
     const open = this.#open.get(key);

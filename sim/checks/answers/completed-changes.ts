@@ -8,7 +8,7 @@ import { isJoint, type Membership, nameOf } from "../../../src/core/entries/clus
 import { UNKNOWN_NAME } from "../../../src/core/node/membership/change-plan.ts";
 import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
@@ -45,7 +45,7 @@ export class CompletedChanges extends Checker {
     if (change !== undefined) this.#check(node, null, change, null);
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (request.kind !== "change-membership") return;
     const { change, requestId } = request;
     const { life } = node;
@@ -62,7 +62,7 @@ export class CompletedChanges extends Checker {
     });
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const asked = this.#asked.get(answer.requestId);
     if (asked === undefined) return;
     this.#asked.delete(answer.requestId);

@@ -4,17 +4,20 @@ import { isFault } from "../../../src/core/base/faults.ts";
 import type { RequestId } from "../../../src/core/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import type { FetchPart } from "../../../src/core/ports/client-requests.ts";
-import { type Answer, type ClientRequest, shortAnswer } from "../../cluster/requests.ts";
+import { type ShortAnswer, type ShortRequest, shortAnswer } from "../../cluster/requests.ts";
 
 export function fetchOf(
   requestId: RequestId,
   { topic, ...part }: FetchPart,
-): Extract<ClientRequest, { kind: "fetch" }> {
+): Extract<ShortRequest, { kind: "fetch" }> {
   return { kind: "fetch", requestId, ...part, ...(topic.name !== DEFAULT_TOPIC && { topic }) };
 }
 
 /** Any other request and its answer are returned as they are. */
-export function byPartition(request: ClientRequest, answer: Answer): [ClientRequest, Answer][] {
+export function byPartition(
+  request: ShortRequest,
+  answer: ShortAnswer,
+): [ShortRequest, ShortAnswer][] {
   if (request.kind !== "fetch-partitions" || answer.kind !== "fetched-partitions")
     return [[request, answer]];
   return answer.parts

@@ -6,30 +6,32 @@ import type { NodeId, PartitionId } from "../../../src/core/base/ids.ts";
 import type { GroupChange } from "../../../src/core/entries/groups.ts";
 import type { Assigned } from "../../../src/core/groups/group-requests.ts";
 import type { GroupInfo, PartitionPlace } from "../../../src/core/ports/client-requests.ts";
-import type { Call, Question } from "../../clients/history.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ClientQuestion, HistoryCall } from "../../clients/history.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
 import { describeCall } from "../history/client-log.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import type { GroupModel } from "../state/group-model.ts";
-import { type Finding, type Report, violated } from "../violation.ts";
+import { type CheckFinding, type ReportViolation, violated } from "../violation.ts";
 import type { TopicAsked } from "./topic-answers.ts";
 
-type WorkCall = Call & { readonly question: Extract<Question, { kind: "group-work" }> };
+type WorkCall = HistoryCall & {
+  readonly question: Extract<ClientQuestion, { kind: "group-work" }>;
+};
 
 export class GroupAnswers {
   readonly #committed: CommittedLog;
   readonly #model: GroupModel;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
 
-  constructor(committed: CommittedLog, model: GroupModel, report: Report) {
+  constructor(committed: CommittedLog, model: GroupModel, report: ReportViolation) {
     this.#committed = committed;
     this.#model = model;
     this.#report = report;
   }
 
   /** `last` is the last entry that the node has committed. */
-  answered(node: NodeId, { request, own }: TopicAsked, answer: Answer, last: number): void {
+  answered(node: NodeId, { request, own }: TopicAsked, answer: ShortAnswer, last: number): void {
     // Groups may expire by a log time that was set back later.
     if (this.#committed.hasSetBack) return;
     let isTrue: ((index: number) => boolean) | null = null;
@@ -90,7 +92,7 @@ export class GroupAnswers {
   }
 
   #areGroups(
-    { names, offsetsIn }: Extract<ClientRequest, { kind: "read-groups" }>,
+    { names, offsetsIn }: Extract<ShortRequest, { kind: "read-groups" }>,
     groups: readonly GroupInfo[],
     index: number,
   ): boolean {
@@ -131,7 +133,7 @@ export class GroupAnswers {
 
   /** The member owns no more than the committed generation says. */
   #isAssigned(
-    request: ClientRequest,
+    request: ShortRequest,
     { generation, partitions, givesUp, since }: Assigned,
     index: number,
   ): boolean {
@@ -161,9 +163,9 @@ export class GroupAnswers {
  * several generations with one number.
  */
 export function checkGroupWork(
-  calls: readonly Call[],
+  calls: readonly HistoryCall[],
   renumbered: ReadonlySet<string> = new Set(),
-): Finding | null {
+): CheckFinding | null {
   const done = calls.filter((call): call is WorkCall => call.question.kind === "group-work");
   /** The first work on a partition in a generation. */
   const owners = new Map<string, WorkCall>();

@@ -18,7 +18,7 @@ import { decodeBatch, timeOf } from "../../../src/core/entries/record-batch.ts";
 import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
 import type { ClientRequest } from "../../../src/core/ports/client-requests.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
-import { type Answer, splitJoined } from "../../cluster/requests.ts";
+import { type ShortAnswer, splitJoined } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -44,7 +44,7 @@ export class JoinedBatches extends Checker {
       this.#takesStored.add(`${node.name} ${request.requestId}`);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const takesStored = this.#takesStored.delete(`${node.name} ${answer.requestId}`);
     if (!("joined" in answer)) return;
     for (const { result } of answer.joined.parts) {

@@ -7,11 +7,11 @@ import type { Stopped } from "../../../src/core/node/protocol.ts";
 import { isForwardType } from "../../../src/core/node/wire/forward-wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 
-type Request = Exclude<ClientRequest, { kind: "cancel" }>;
+type Request = Exclude<ShortRequest, { kind: "cancel" }>;
 
 interface Open {
   readonly request: Request;
@@ -33,7 +33,7 @@ interface Life {
   resumedAt?: Instant;
 }
 
-const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
+const ANSWER_KINDS: Readonly<Record<Request["kind"], ShortAnswer["kind"]>> = {
   append: "appended",
   fetch: "fetched",
   "fetch-partitions": "fetched-partitions",
@@ -68,14 +68,14 @@ export class OpenRequests extends Checker {
   readonly #lives: Life[] = [];
   #recoveredAt: Instant | null = null;
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (request.kind === "cancel") return;
     const { open, fetches } = this.#lifeOf(node);
     const each = { request, offeredAt: this.#now, takenAt: null, idleMicros: 0 };
     (request.kind.startsWith("fetch") ? fetches : open).set(request.requestId, each);
   }
 
-  answered(node: Computer, { requestId, kind }: Answer): void {
+  answered(node: Computer, { requestId, kind }: ShortAnswer): void {
     const { open, fetches } = this.#lifeOf(node);
     const request = (open.get(requestId) ?? fetches.get(requestId))?.request;
     if (!open.delete(requestId)) fetches.delete(requestId);

@@ -11,7 +11,7 @@ import { indexOfIncoming } from "../../../src/core/log/format/file-names.ts";
 import { BACKUP_RUNS, type BackupEndReason } from "../../../src/core/node/requests/backups.ts";
 import { FETCHES_FULL } from "../../../src/core/node/requests/fetches.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
@@ -24,7 +24,7 @@ const FAST_CLOCK = 0.85;
 export const NEWS_MICROS = 6_000_000;
 
 interface Open {
-  readonly request: ClientRequest;
+  readonly request: ShortRequest;
   readonly offeredAt: number;
   /** `Life.unsettled` at that time; -1 if the node was no settled leader. */
   readonly unsettled: number;
@@ -159,7 +159,7 @@ export class RefusalReasons extends Checker {
       life.installedAt = this.stage.now;
   }
 
-  offered({ place, raft }: Computer, request: ClientRequest): void {
+  offered({ place, raft }: Computer, request: ShortRequest): void {
     const life = this.#lives[place];
     if (life === undefined) return;
     if (request.kind === "cancel") {
@@ -178,7 +178,7 @@ export class RefusalReasons extends Checker {
     });
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const life = this.#lives[node.place];
     const open = life?.open.get(answer.requestId);
     if (life === undefined || open === undefined) return;
@@ -228,7 +228,7 @@ export class RefusalReasons extends Checker {
     return this.#incomplete.has(node) || isDamaged || hasLied || hasMisread;
   }
 
-  #mayStopRecords(request: ClientRequest): boolean {
+  #mayStopRecords(request: ShortRequest): boolean {
     if (request.kind !== "append" || request.draft.control !== undefined) return false;
     return this.#isNearlyFull(request.draft.bytes.length);
   }
@@ -321,7 +321,7 @@ function isSettled(raft: RaftStatus | null): boolean {
   return raft?.role === "leader" && raft.isVoter && raft.transferTo === null;
 }
 
-function isPlainRead(request: ClientRequest): boolean {
+function isPlainRead(request: ShortRequest): boolean {
   const { kind } = request;
   return kind === "fetch"
     ? !request.wait

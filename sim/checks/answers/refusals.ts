@@ -4,10 +4,10 @@
 import type { Fault } from "../../../src/core/base/faults.ts";
 import type { LogIndex } from "../../../src/core/base/ids.ts";
 import type { Control } from "../../../src/core/entries/entry.ts";
-import type { ClientRequest } from "../../cluster/requests.ts";
+import type { ShortRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 
-type Append = Extract<ClientRequest, { kind: "append" }>;
+type Append = Extract<ShortRequest, { kind: "append" }>;
 
 /** These refusals depend on earlier appends, so a leader that lacks committed entries must not give them. */
 export const REST_ON_LOG: ReadonlySet<Fault["code"]> = new Set([

@@ -4,7 +4,7 @@
 
 import { NO_TERM, type RequestId } from "../../../src/core/base/ids.ts";
 import type { Draft, EntryHead } from "../../../src/core/entries/entry.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import { describeInstant } from "../../observe/format.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
@@ -26,7 +26,7 @@ export class RetriedAppends extends Checker {
     this.#untaken[place] = new Map();
   }
 
-  offered({ place }: Computer, request: ClientRequest): void {
+  offered({ place }: Computer, request: ShortRequest): void {
     if (request.kind === "append" && request.draft.producerId !== 0 && request.topic === undefined)
       this.#untaken[place]?.set(request.requestId, request.draft);
   }
@@ -49,7 +49,7 @@ export class RetriedAppends extends Checker {
     untaken.clear();
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     this.#untaken[node.place]?.delete(answer.requestId);
     // A client that cancels has stopped to listen.
     if (answer.kind !== "fault" || ["outcome-unknown", "cancelled"].includes(answer.fault.code))

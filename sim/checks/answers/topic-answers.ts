@@ -10,8 +10,8 @@ import { KAFKA_PRODUCER_MIN } from "../../../src/core/entries/record-batch.ts";
 import { RESTORE_MARK, type TopicInfo, type TopicPlace } from "../../../src/core/entries/topics.ts";
 import { BACKLOG_FULL } from "../../../src/core/node/offload/offloading.ts";
 import { needsKeys } from "../../../src/core/state/topic-state.ts";
-import type { Call } from "../../clients/history.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { HistoryCall } from "../../clients/history.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
@@ -28,15 +28,15 @@ import {
   type TopicVersion,
   valueAt,
 } from "../state/topic-model.ts";
-import type { Finding, Property, Report } from "../violation.ts";
+import type { CheckFinding, Property, ReportViolation } from "../violation.ts";
 import { CompactedTopics } from "./compacted-topics.ts";
 
-type RequestOf<Kind extends ClientRequest["kind"]> = Extract<ClientRequest, { kind: Kind }>;
-type AnswerOf<Kind extends Answer["kind"]> = Extract<Answer, { kind: Kind }>;
+type RequestOf<Kind extends ShortRequest["kind"]> = Extract<ShortRequest, { kind: Kind }>;
+type AnswerOf<Kind extends ShortAnswer["kind"]> = Extract<ShortAnswer, { kind: Kind }>;
 
 /** When a request came. */
 export interface TopicAsked {
-  readonly request: ClientRequest;
+  readonly request: ShortRequest;
   /**
    * When the request came: the last entry that this node had committed, and the last that any node
    * had.
@@ -50,7 +50,7 @@ export interface TopicAsked {
 const TOPIC_REQUESTS: ReadonlySet<string> = new Set(["read-topics", "read-groups", "group-member"]);
 
 /** Whether a request concerns consumer groups, or topics other than the default one. */
-export function isAboutTopics(request: ClientRequest): boolean {
+export function isAboutTopics(request: ShortRequest): boolean {
   if (TOPIC_REQUESTS.has(request.kind)) return true;
   if (
     request.kind === "append" &&
@@ -63,10 +63,15 @@ export function isAboutTopics(request: ClientRequest): boolean {
 export class TopicAnswers {
   readonly #committed: CommittedLog;
   readonly #model: TopicModel;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #compacted: CompactedTopics;
 
-  constructor(committed: CommittedLog, model: TopicModel, report: Report, now: () => Instant) {
+  constructor(
+    committed: CommittedLog,
+    model: TopicModel,
+    report: ReportViolation,
+    now: () => Instant,
+  ) {
     this.#committed = committed;
     this.#compacted = new CompactedTopics(committed, now);
     this.#model = model;
@@ -74,7 +79,7 @@ export class TopicAnswers {
   }
 
   /** A client sends a request to any node. */
-  asked(request: ClientRequest): void {
+  asked(request: ShortRequest): void {
     this.#compacted.asked(request);
   }
 
@@ -106,7 +111,7 @@ export class TopicAnswers {
   }
 
   /** Finds a backup that does not have the keys of a compacted topic as they were at its end. */
-  findWrongBackup(calls: readonly Call[]): Finding | null {
+  findWrongBackup(calls: readonly HistoryCall[]): CheckFinding | null {
     for (const { facts } of calls) {
       if (facts?.kind !== "backup" || facts.skippedTo !== undefined) continue;
       const { node, cut, heads, frames = [] } = facts;
@@ -136,7 +141,7 @@ export class TopicAnswers {
   }
 
   /** `now` is the last entry that the node has committed. */
-  answered(node: NodeId, asked: TopicAsked, answer: Answer, now: LogIndex): void {
+  answered(node: NodeId, asked: TopicAsked, answer: ShortAnswer, now: LogIndex): void {
     const { request } = asked;
     // A node that restarts its log from a snapshot may answer from an entry before the checkpoint.
     const last = Math.min(now, this.#committed.lastIndex);
@@ -367,7 +372,7 @@ export class TopicAnswers {
     this.#found("refusal-true", node, says, `that did not hold between entry ${own} and ${last}`);
   }
 
-  #reasonOf(request: ClientRequest, fault: Fault): ((index: number) => boolean) | null {
+  #reasonOf(request: ShortRequest, fault: Fault): ((index: number) => boolean) | null {
     const topic = "topic" in request ? request.topic : undefined;
     const model = this.#model;
     switch (fault.code) {

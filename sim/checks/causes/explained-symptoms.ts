@@ -9,32 +9,32 @@ import type { Notice } from "../../../src/core/base/notice.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import { isForwardType } from "../../../src/core/node/wire/forward-wire.ts";
 import { HELLO } from "../../../src/core/node/wire/wire.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { PlannedFault } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 import {
   CAUSES,
-  type Cause,
   causesAfterHealing,
   causesOfFault,
   causesOfSetup,
+  type InjectedCause,
 } from "./injected.ts";
 import {
   DISTURBANCE,
-  type Explanation,
   explanationOfDelay,
   explanationOfNotice,
   explanationOfRefusal,
+  type SymptomSource,
 } from "./symptoms.ts";
 
 export class ExplainedSymptoms extends Checker {
-  readonly #injected = new Set<Cause>();
+  readonly #injected = new Set<InjectedCause>();
   /** The first election, and one for each request that may move the leadership. */
   #freeElections = 1;
   /** By node and number. Only kept while a delay could still be without a cause. */
-  readonly #open = new Map<string, { readonly request: ClientRequest; readonly at: Instant }>();
+  readonly #open = new Map<string, { readonly request: ShortRequest; readonly at: Instant }>();
   /** When each node last wrote a part of a snapshot. */
   readonly #receivedAt = new Map<string, number>();
   #transferEndedAt = Number.NEGATIVE_INFINITY;
@@ -63,7 +63,7 @@ export class ExplainedSymptoms extends Checker {
       this.#receivedAt.set(name, this.stage.now);
   }
 
-  offered({ name }: Computer, request: ClientRequest): void {
+  offered({ name }: Computer, request: ShortRequest): void {
     const { kind, requestId } = request;
     if (kind === "change-membership") this.#inject(["members"]);
     if (kind !== "cancel" && !DISTURBANCE.some((cause) => this.#injected.has(cause)))
@@ -81,7 +81,7 @@ export class ExplainedSymptoms extends Checker {
     this.#check(node, `logs the warning ${symptom}`, explanationOfNotice(notice));
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const key = `${node.name} ${answer.requestId}`;
     const { request, at = this.stage.now } = this.#open.get(key) ?? {};
     this.#open.delete(key);
@@ -99,24 +99,24 @@ export class ExplainedSymptoms extends Checker {
   }
 
   /** A follower that has passed a change on does not wait for a leader that was replaced. */
-  #isLeftByTransfer(request: ClientRequest | undefined, { code }: Fault): boolean {
+  #isLeftByTransfer(request: ShortRequest | undefined, { code }: Fault): boolean {
     const mayForward = request?.kind === "append" && request.mayForward === true;
     return mayForward && code === "outcome-unknown" && this.#hasTransferBegun;
   }
 
   /** Whether it names a voter, and no other transfer was open meanwhile. */
-  #isFairTransfer({ raft }: Computer, request: ClientRequest | undefined, since: Instant): boolean {
+  #isFairTransfer({ raft }: Computer, request: ShortRequest | undefined, since: Instant): boolean {
     if (request?.kind !== "transfer-leadership" || this.#transferEndedAt >= since) return false;
     const voters = raft?.membership.voters.map(nameOf) ?? [];
     if (request.to === null ? voters.length < 2 : !voters.includes(request.to)) return false;
     return ![...this.#open.values()].some((other) => other.request.kind === request.kind);
   }
 
-  #inject(causes: readonly Cause[]): void {
+  #inject(causes: readonly InjectedCause[]): void {
     for (const cause of causes) this.#injected.add(cause);
   }
 
-  #check(node: Computer, symptom: string, causes: Explanation): void {
+  #check(node: Computer, symptom: string, causes: SymptomSource): void {
     if (causes === "clients" || causes.some((cause) => this.#injected.has(cause))) return;
     const missing = causes.map((cause) => CAUSES[cause]).join(", or ");
     const second = causes.length >= DISTURBANCE.length ? "any fault that can cause that" : missing;

@@ -7,10 +7,10 @@ import type { Notice } from "../../../src/core/base/notice.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { DiscoveryView } from "../../../src/core/node/membership/discovery.ts";
 import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
-import { type Finding, violated } from "../violation.ts";
+import { type CheckFinding, violated } from "../violation.ts";
 
 /** Twice the usual number: one probe and one reply per second, whatever the size of the cluster. */
 const PACKETS_A_SECOND = 4;
@@ -59,7 +59,7 @@ export class DiscoveryWatch extends Checker {
     }
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.kind !== "change-membership") return;
     const { change, requestId } = request;
     if ("byDiscovery" in change) return;
@@ -68,7 +68,7 @@ export class DiscoveryWatch extends Checker {
     if (change.kind !== "remove") this.#removed.clear();
   }
 
-  answered({ raft }: Computer, { kind, requestId }: Answer): void {
+  answered({ raft }: Computer, { kind, requestId }: ShortAnswer): void {
     const change = this.#asked.get(requestId);
     this.#asked.delete(requestId);
     if (kind !== "done" || change?.kind !== "remove") return;
@@ -141,7 +141,7 @@ export class DiscoveryWatch extends Checker {
   }
 
   /** A member that has failed for good is removed, if the plan allows that and the run can wait for it. */
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     const { nodes, plan } = this.stage;
     if (10 * (plan.discovery?.cleanupMs ?? Infinity) > plan.settleMs) return null;
     for (const { name, raft, isOutside } of nodes) {

@@ -12,9 +12,9 @@ import type { EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
-import type { Call } from "../../clients/history.ts";
-import type { Answer } from "../../cluster/requests.ts";
-import type { Computer, Founding, FoundingLookup, Stage } from "../../observe/observer.ts";
+import type { HistoryCall } from "../../clients/history.ts";
+import type { ShortAnswer } from "../../cluster/requests.ts";
+import type { Computer, FoundingLookup, LogFounding, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { DiskWatch } from "../disk/disk-watch.ts";
 import { ackedOffset, describeCall } from "../history/client-log.ts";
@@ -25,11 +25,11 @@ import type { Property } from "../violation.ts";
 interface NodeState {
   readonly disk: DiskWatch;
   /** Null while its disk has no log. */
-  founding: Founding | null;
+  founding: LogFounding | null;
   /** When it joined that founding. */
   since: number;
   /** The founding whose entries it received last. */
-  lastReceived: Founding | null;
+  lastReceived: LogFounding | null;
   /** Requests that it answered before its first entry was on its disk. */
   readonly early: RequestId[];
 }
@@ -39,28 +39,31 @@ const ADMISSION_MICROS = 1_000_000;
 
 export class FoundingTracker extends Checker implements FoundingLookup {
   readonly #states = new Map<Computer, NodeState>();
-  readonly #all: Founding[] = [];
+  readonly #all: LogFounding[] = [];
   /** By the content of an entry that is unique. */
-  readonly #entries = new Map<string, Founding>();
+  readonly #entries = new Map<string, LogFounding>();
   /** By index and term, which is all that a snapshot names. */
-  readonly #points = new Map<string, Set<Founding>>();
-  readonly #members = new Map<Founding, readonly MemberId[]>();
+  readonly #points = new Map<string, Set<LogFounding>>();
+  readonly #members = new Map<LogFounding, readonly MemberId[]>();
   readonly #copies = new Set<Computer>();
   /** Nodes that have no log because an operator deleted its files. */
   readonly #withoutFiles = new Set<Computer>();
   /** Nodes that have stopped to give up their log for that of another founding. */
   readonly #givingUp = new Set<Computer>();
   /** Nodes that were restored from a backup of this founding, and have not been checked since. */
-  readonly #restored = new Map<Computer, Founding>();
-  readonly #answered = new Map<RequestId, Founding>();
+  readonly #restored = new Map<Computer, LogFounding>();
+  readonly #answered = new Map<RequestId, LogFounding>();
   /** The founding that served each client first. */
-  readonly #sessions = new Map<string, { readonly founding: Founding; readonly call: Call }>();
+  readonly #sessions = new Map<
+    string,
+    { readonly founding: LogFounding; readonly call: HistoryCall }
+  >();
 
   /**
    * The first founding by one of these computers whose log is still on a disk; null if there is
    * none.
    */
-  firstBy(computers: readonly Computer[]): Founding | null {
+  firstBy(computers: readonly Computer[]): LogFounding | null {
     const own = this.#all.find((founding) => {
       return computers.some(({ name }) => name === founding.founder) && this.isThere(founding);
     });
@@ -68,12 +71,12 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   }
 
   /** The founding of the computer's log; null without a log. */
-  of(computer: Computer): Founding | null {
+  of(computer: Computer): LogFounding | null {
     return this.#states.get(computer)?.founding ?? null;
   }
 
   /** The founding of the node that answered the call last; null if no node did. */
-  servedBy({ answeredAs }: Call): Founding | null {
+  servedBy({ answeredAs }: HistoryCall): LogFounding | null {
     return answeredAs === null ? null : (this.#answered.get(answeredAs) ?? null);
   }
 
@@ -116,8 +119,9 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   }
 
   /** Only an operator may give up a log that contains a client's record. */
-  #checkGivenUp({ name }: Computer, founding: Founding): void {
-    const isIn = (call: Call) => ackedOffset(call) !== null && this.servedBy(call) === founding;
+  #checkGivenUp({ name }: Computer, founding: LogFounding): void {
+    const isIn = (call: HistoryCall) =>
+      ackedOffset(call) !== null && this.servedBy(call) === founding;
     const call = this.stage.history.calls.find(isIn);
     if (call === undefined) return;
     const first = `${describeFounding(founding)} has served ${describeCall(call)}`;
@@ -142,7 +146,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   }
 
   /** Whether any disk has this log. */
-  isThere(founding: Founding): boolean {
+  isThere(founding: LogFounding): boolean {
     return [...this.#states.values()].some((state) => state.founding === founding);
   }
 
@@ -205,7 +209,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
       const founding = this.#join(state, head.index === 1 ? found : others);
       if (isOwn) this.#entries.set(keyOf(head), founding);
       const point = `${head.index}@${head.term}/${head.timestamp}`;
-      this.#points.set(point, (this.#points.get(point) ?? new Set<Founding>()).add(founding));
+      this.#points.set(point, (this.#points.get(point) ?? new Set<LogFounding>()).add(founding));
       if (head.control?.kind === "membership") this.#admit(node, head.control.membership);
       return;
     }
@@ -215,12 +219,12 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   }
 
   /** Only the first entry of a log begins a founding. */
-  #pointOf({ index, term, timestamp }: EntryHead): Founding | null {
+  #pointOf({ index, term, timestamp }: EntryHead): LogFounding | null {
     const [first = null] = this.#points.get(`${index}@${term}/${timestamp}`) ?? [];
     return index === 1 ? null : first;
   }
 
-  #begin({ name: founder }: Computer, madeOf: Founding["madeOf"]): Founding {
+  #begin({ name: founder }: Computer, madeOf: LogFounding["madeOf"]): LogFounding {
     const at = this.stage.now as Instant;
     const founding = { number: this.#all.length + 1, founder, at, madeOf };
     this.#all.push(founding);
@@ -231,7 +235,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   installed(node: Computer, { index, term, timestamp }: LogPoint): void {
     const state = this.#state(node);
     // The first entries of two logs have the same indexes and terms, and no time.
-    const all = this.#points.get(`${index}@${term}/${timestamp}`) ?? new Set<Founding>();
+    const all = this.#points.get(`${index}@${term}/${timestamp}`) ?? new Set<LogFounding>();
     const [known = null] = all;
     if (known === null) return;
     const own = this.#join(state, () => state.lastReceived ?? known);
@@ -280,7 +284,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
     this.#crosses(from, own, says);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const { founding, early } = this.#state(node);
     if (founding !== null) this.#answered.set(answer.requestId, founding);
     else early.push(answer.requestId);
@@ -290,7 +294,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
    * A client relies on the offsets and sequences of the founding that served it first. No other one
    * may answer it.
    */
-  returned(call: Call): void {
+  returned(call: HistoryCall): void {
     if (call.outcome !== "ok") return;
     const founding = this.servedBy(call);
     if (founding === null) return;
@@ -308,7 +312,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
    * The founding of the node. A node without one joins, together with all that it has answered so
    * far.
    */
-  #join(state: NodeState, found: () => Founding): Founding {
+  #join(state: NodeState, found: () => LogFounding): LogFounding {
     if (state.founding !== null) return state.founding;
     const founding = found();
     state.founding = founding;
@@ -317,7 +321,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
     return founding;
   }
 
-  #crosses(node: Computer, founding: Founding, says: string): void {
+  #crosses(node: Computer, founding: LogFounding, says: string): void {
     const first = `${node.name} has the log of ${describeFounding(founding)}`;
     this.#report("foundings-apart", node.name, first, says);
   }
@@ -334,7 +338,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
 }
 
 /** Whether the entries of `other` up to this index are also its own. */
-function isMadeOf({ madeOf }: Founding, other: Founding, index: LogIndex): boolean {
+function isMadeOf({ madeOf }: LogFounding, other: LogFounding, index: LogIndex): boolean {
   if (madeOf === null || index > madeOf.lastIndex) return false;
   return madeOf.founding === other || isMadeOf(madeOf.founding, other, index);
 }
@@ -357,7 +361,7 @@ function isPromise(message: RaftMessage): boolean {
 }
 
 /** For example `founding 2 (by n0 at 3.507 s)`. */
-export function describeFounding({ number, founder, at }: Founding): string {
+export function describeFounding({ number, founder, at }: LogFounding): string {
   return `founding ${number} (by ${founder} at ${(at / 1_000_000).toFixed(3)} s)`;
 }
 

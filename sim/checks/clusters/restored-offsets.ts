@@ -3,17 +3,17 @@
 
 import type { LogIndex } from "../../../src/core/base/ids.ts";
 import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
-import type { ClientRequest } from "../../cluster/requests.ts";
+import type { ShortRequest } from "../../cluster/requests.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { printOf } from "../raft/lineage.ts";
-import { type Finding, violated } from "../violation.ts";
+import { type CheckFinding, violated } from "../violation.ts";
 
 /** The restore has written the entries of `restored` up to `lastIndex`. */
 export function findReusedOffset(
   lost: GroundTruth,
   restored: GroundTruth,
   lastIndex: LogIndex,
-): Finding | null {
+): CheckFinding | null {
   const topics = restored.topics.topicsAt(lastIndex);
   const inherited = new Set(topics.flatMap(({ partitions }) => partitions.map(({ id }) => id)));
   const lastOf = new Map(recordsIn(lost.committed.heads).map((each) => [each.id, each]));
@@ -33,7 +33,7 @@ export function findReusedOffset(
 export function findMisplacedGroup(
   { committed, groups, topics }: GroundTruth,
   lastIndex: LogIndex,
-): Finding | null {
+): CheckFinding | null {
   const written = committed.heads.slice(0, lastIndex);
   const recovered = written.findLast(({ kind }) => kind === "recovered");
   if (recovered === undefined || written.length < lastIndex) return null;
@@ -55,7 +55,7 @@ export function findMisplacedGroup(
 export class RequestedCommits {
   readonly #requested = new Set<string>();
 
-  offered(request: ClientRequest): void {
+  offered(request: ShortRequest): void {
     const control = request.kind === "append" ? request.draft.control : null;
     if (control?.kind !== "group" || control.change.kind !== "commit") return;
     const { group, offsets } = control.change;
@@ -64,7 +64,7 @@ export class RequestedCommits {
   }
 
   /** Finds a commit after the restore that no client has asked for, and that passes a record. */
-  findSkip({ committed, groups }: GroundTruth, lastIndex: LogIndex): Finding | null {
+  findSkip({ committed, groups }: GroundTruth, lastIndex: LogIndex): CheckFinding | null {
     const batches = recordsIn(committed.heads);
     for (const { control, index } of committed.heads.slice(lastIndex)) {
       if (control?.kind !== "group" || control.change.kind !== "commit") continue;

@@ -7,7 +7,7 @@ import type { NodeId } from "../../../src/core/base/ids.ts";
 import { RESERVE_FILE } from "../../../src/core/log/format/file-names.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
-import type { Answer } from "../../cluster/requests.ts";
+import type { ShortAnswer } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 
@@ -75,7 +75,7 @@ export class PoisonedNodes extends Checker {
       this.#speaks(node, `it sends ${to} an ${message.kind} of term ${message.term}`);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     if (!this.#mustBeSilent(node)) return;
     if (answer.kind === "appended") this.#speaks(node, `it acknowledges offset ${answer.offset}`);
     if (answer.kind === "tail")

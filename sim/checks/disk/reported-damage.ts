@@ -18,7 +18,7 @@ import { WRONG_FRAME } from "../../../src/core/node/repair/entry-repair.ts";
 import { isFrameType } from "../../../src/core/node/wire/frame-wire.ts";
 import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { OBJECT_PREFIX } from "../retention/stored-objects.ts";
@@ -157,13 +157,13 @@ export class ReportedDamage extends Checker {
     this.#report(from, `sends ${to} a damaged frame`, "peers send only intact entries");
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (request.kind !== "fetch" && request.kind !== "fetch-partitions") return;
     const life = this.#lives.get(node);
     if (life !== undefined && life.known.length > 0) life.fetches.add(request.requestId);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     if (answer.kind === "fault") this.#refused(node, answer.requestId, answer.fault);
     for (const { result } of answer.kind === "fetched-partitions" ? answer.parts : [])
       if (isFault(result)) this.#refused(node, answer.requestId, result);

@@ -16,7 +16,7 @@ import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { byPartition } from "../answers/fetch-parts.ts";
 import { Checker } from "../checker.ts";
@@ -29,7 +29,7 @@ interface Life {
   /** How far it has last reported each partition as compacted. */
   compacted: ReadonlyMap<PartitionId, LogIndex>;
   /** The node's open fetches, with what it had reported when they came. */
-  readonly fetches: Map<RequestId, Pick<Life, "compacted"> & { readonly request: ClientRequest }>;
+  readonly fetches: Map<RequestId, Pick<Life, "compacted"> & { readonly request: ShortRequest }>;
 }
 
 export class ReportedProgress extends Checker {
@@ -87,13 +87,13 @@ export class ReportedProgress extends Checker {
     this.#report("snapshot-written", node, first, `its disk has ${written} bytes of it`);
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     const life = this.#lives.get(node);
     if (life?.compacted.size && request.kind.startsWith("fetch"))
       life.fetches.set(request.requestId, { request, compacted: life.compacted });
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const fetch = this.#lives.get(node)?.fetches.get(answer.requestId);
     if (fetch === undefined) return;
     this.#lives.get(node)?.fetches.delete(answer.requestId);

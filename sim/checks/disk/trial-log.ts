@@ -23,7 +23,7 @@ import { QuickLog } from "./quick-log.ts";
 import { scanStore } from "./scanned-store.ts";
 
 /** A log on a copy has done what it must not. The message says what. */
-export class Contradiction extends Error {}
+export class TrialFailure extends Error {}
 
 export class TrialLog extends QuickLog {
   open(): LogOpened {
@@ -31,7 +31,7 @@ export class TrialLog extends QuickLog {
     const [failure] = outputs.flatMap(({ refused, poisoned }) => refused ?? poisoned ?? []);
     const [opened] = outputs.flatMap((output) => output.opened ?? []);
     if (failure === undefined && opened !== undefined) return opened;
-    throw new Contradiction(`it does not open: ${describeValue(failure)}`);
+    throw new TrialFailure(`it does not open: ${describeValue(failure)}`);
   }
 
   /** Reads at drawn entries, often just before log time was set back. */
@@ -58,9 +58,9 @@ export class TrialLog extends QuickLog {
     const outputs = this.run({ kind: "read", readId: 1, from, lastIndex, bytesMax });
     const [read] = outputs.flatMap(({ reads }) => reads);
     const asked = `a read from ${describeValue(from)} up to entry ${lastIndex}`;
-    if (read === undefined) throw new Contradiction(`${asked} gets no answer`);
+    if (read === undefined) throw new TrialFailure(`${asked} gets no answer`);
     if (read.kind === "failed")
-      throw new Contradiction(`${asked} fails: ${describeValue(read.fault)}`);
+      throw new TrialFailure(`${asked} fails: ${describeValue(read.fault)}`);
     const logged = kept.filter(({ index }) => index <= lastIndex);
     const mayBeArchived = "at" in from && logged.every(({ timestamp }) => timestamp >= from.at);
     const archived = mayBeArchived ? this.#archivedBefore(kept[0]?.index ?? 0) : [];
@@ -75,9 +75,8 @@ export class TrialLog extends QuickLog {
       read.entries.every(({ frame }, nth) => equalBytes(frame, (expected[nth] as Entry).frame));
     if (isRight) return;
     const [got, due] = [read.entries, expected].map((all) => all.map(({ index }) => index).join());
-    if (got === due)
-      throw new Contradiction(`${asked} returns wrong bytes in the entries [${got}]`);
-    throw new Contradiction(`${asked} returns the entries [${got}] instead of [${due}]`);
+    if (got === due) throw new TrialFailure(`${asked} returns wrong bytes in the entries [${got}]`);
+    throw new TrialFailure(`${asked} returns the entries [${got}] instead of [${due}]`);
   }
 
   /** The entries that the archive's files have before `end`, in log order. */

@@ -20,7 +20,7 @@ import { describeValue } from "../../observe/format.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
-import { Contradiction, TrialLog } from "./trial-log.ts";
+import { TrialFailure, TrialLog } from "./trial-log.ts";
 
 /** The nth operation of a kind is tried with a chance of one in n times this. */
 const RARITY = 4;
@@ -110,7 +110,7 @@ export class TrialStarts extends Checker {
       checkStart(copy, opened, host?.log().durableIndex ?? 0);
       if (reads > 0) copy.checkReads(reads, this.#prng);
     } catch (thrown) {
-      if (!(thrown instanceof Contradiction || thrown instanceof InvariantViolation)) throw thrown;
+      if (!(thrown instanceof TrialFailure || thrown instanceof InvariantViolation)) throw thrown;
       const crash = isPower ? "a power failure" : "a crash";
       const facts = [`${name} starts on what ${crash} after ${after} leaves`, thrown.message];
       stage.report({ property: "copy-starts", facts, node: name, at: stage.now });
@@ -121,11 +121,11 @@ export class TrialStarts extends Checker {
 function checkStart(copy: TrialLog, opened: LogOpened, durableIndex: number): void {
   const { lost, missing, skipped, end } = opened;
   const damage = lost ?? missing ?? skipped[0] ?? copy.log.status().corrupt[0];
-  if (damage !== undefined) throw new Contradiction(`it finds damage: ${describeValue(damage)}`);
+  if (damage !== undefined) throw new TrialFailure(`it finds damage: ${describeValue(damage)}`);
   if (end.index < durableIndex)
-    throw new Contradiction(`its log ends at entry ${end.index}, but ${durableIndex} was durable`);
+    throw new TrialFailure(`its log ends at entry ${end.index}, but ${durableIndex} was durable`);
   const leftover = copy.disk.files.find((file) => file.endsWith(TEMPORARY_SUFFIX));
-  if (leftover !== undefined) throw new Contradiction(`it keeps ${leftover}`);
+  if (leftover !== undefined) throw new TrialFailure(`it keeps ${leftover}`);
 }
 
 export function optionsOf({ options }: Plan, member: NodeId, prng: Prng): LogOptions {

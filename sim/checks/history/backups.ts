@@ -13,9 +13,9 @@ import {
   spanOf,
 } from "../../../src/core/entries/entry.ts";
 import { State } from "../../../src/core/state/state.ts";
-import type { BackupFacts, Call } from "../../clients/history.ts";
+import type { BackupFacts, HistoryCall } from "../../clients/history.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
-import type { Finding } from "../violation.ts";
+import type { CheckFinding } from "../violation.ts";
 import { ackedOffset, describeCall } from "./client-log.ts";
 
 /** A backup may fail for these reasons. */
@@ -42,7 +42,10 @@ export interface BackupContext {
 }
 
 /** The first violation, or null. */
-export function checkBackups(calls: readonly Call[], context: BackupContext): Finding | null {
+export function checkBackups(
+  calls: readonly HistoryCall[],
+  context: BackupContext,
+): CheckFinding | null {
   for (const call of calls) {
     if (call.question.kind !== "backup") continue;
     const { facts } = call;
@@ -83,7 +86,11 @@ function brokenCopy(facts: BackupFacts, committed: readonly EntryHead[]): string
 }
 
 /** An append that was acknowledged before the backup began, but is not in the backup. */
-function missing(call: Call, { endOffset }: BackupFacts, calls: readonly Call[]): string | null {
+function missing(
+  call: HistoryCall,
+  { endOffset }: BackupFacts,
+  calls: readonly HistoryCall[],
+): string | null {
   for (const other of calls) {
     const offset = ackedOffset(other);
     if (offset === null || other.question.kind !== "append" || other.end >= call.start) continue;
@@ -157,7 +164,7 @@ function describe(point: LogPoint | null): string {
   return `${point.index}@${point.term}, offset ${point.endOffset}, time ${point.timestamp}`;
 }
 
-function found(call: Call, second: string): Finding {
+function found(call: HistoryCall, second: string): CheckFinding {
   const node = call.question.kind === "backup" ? call.question.node : null;
   return { property: "backup-whole", facts: [describeCall(call), second], node };
 }

@@ -6,7 +6,7 @@ import { type Entry, isMarker } from "../../../src/core/entries/entry.ts";
 import type { SeenRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
-import type { Answer, ClientRequest, ShortFetch } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortFetch, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
@@ -34,7 +34,7 @@ export class ClientHistory extends Checker {
   readonly #records: CommittedRecords;
   /** Reads of topics are taken from the answers of nodes, because only those name the partition. */
   readonly #polls: Poll[] = [];
-  readonly #fetches = new Map<RequestId, ClientRequest>();
+  readonly #fetches = new Map<RequestId, ShortRequest>();
   /** PERF: an entry is read many times. By its index, checksum and length. */
   readonly #decoded = new Map<string, SeenRecord[]>();
 
@@ -72,12 +72,12 @@ export class ClientHistory extends Checker {
     return (this.#commits.findLast(({ at }) => at <= time) ?? this.#commits[0])?.index ?? 0;
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.kind === "fetch" || request.kind === "fetch-partitions")
       this.#fetches.set(request.requestId, request);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const request = this.#fetches.get(answer.requestId);
     if (request === undefined) return;
     this.#fetches.delete(answer.requestId);
@@ -85,7 +85,7 @@ export class ClientHistory extends Checker {
       if (fetch.kind === "fetch") this.#fetched(node, fetch, part);
   }
 
-  #fetched({ name: node }: Computer, fetch: ShortFetch, answer: Answer): void {
+  #fetched({ name: node }: Computer, fetch: ShortFetch, answer: ShortAnswer): void {
     if (answer.kind !== "fetched" || answer.startOffset === undefined) return;
     const partition = answer.entries[0]?.partition?.id;
     if (partition === undefined) return;

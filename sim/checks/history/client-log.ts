@@ -1,7 +1,7 @@
 // Selects the calls of clients, and formats them for violations.
 
 import type { ReadStart } from "../../../src/api/proto/rpc-messages.ts";
-import type { Call, RecordId } from "../../clients/history.ts";
+import type { HistoryCall, RecordId } from "../../clients/history.ts";
 import { describeRecord } from "../../clients/sim-record.ts";
 import { describeInstant } from "../../observe/format.ts";
 import type { PartitionModel, TopicBatch } from "../state/topic-model.ts";
@@ -29,15 +29,15 @@ export interface PartitionLog
   readonly isCompacted: boolean;
 }
 
-export type AppendCall = Call & { readonly question: { readonly kind: "append" } };
+export type AppendInHistory = HistoryCall & { readonly question: { readonly kind: "append" } };
 
 /** The appends of a history, in the order in which they began. */
-export function appendsOf(calls: readonly Call[]): AppendCall[] {
-  return calls.filter((call): call is AppendCall => call.question.kind === "append");
+export function appendsOf(calls: readonly HistoryCall[]): AppendInHistory[] {
+  return calls.filter((call): call is AppendInHistory => call.question.kind === "append");
 }
 
 /** The offset that an append was acknowledged with; null for all other calls. */
-export function ackedOffset(call: Call): number | null {
+export function ackedOffset(call: HistoryCall): number | null {
   return call.outcome === "ok" && call.facts?.kind === "appended" ? call.facts.offset : null;
 }
 
@@ -45,7 +45,7 @@ export function ackedOffset(call: Call): number | null {
  * For example `call 12 of client 3, an append of records 40..42, from 0.000120 s to
  * 0.000450 s: acknowledged at offset 7`.
  */
-export function describeCall(call: Call): string {
+export function describeCall(call: HistoryCall): string {
   const start = describeInstant(call.start);
   const span =
     call.outcome === "pending"
@@ -54,7 +54,7 @@ export function describeCall(call: Call): string {
   return `call ${call.id} of client ${call.client}, ${describeQuestion(call)}, ${span}: ${describeOutcome(call)}`;
 }
 
-function describeQuestion({ question }: Call): string {
+function describeQuestion({ question }: HistoryCall): string {
   switch (question.kind) {
     case "check-tail":
       return "a read of the end";
@@ -128,7 +128,7 @@ export function describeRecords(records: readonly RecordId[]): string {
     : `records ${records.map(describeRecord).join(", ")}`;
 }
 
-function describeOutcome(call: Call): string {
+function describeOutcome(call: HistoryCall): string {
   const { facts } = call;
   if (call.outcome === "pending") return "no answer";
   if (call.outcome === "ok" && facts === null) return "done";

@@ -4,11 +4,17 @@
 // Reads return the records of their partition in order, and everything agrees with real time.
 
 import type { NodeId } from "../../../src/core/base/ids.ts";
-import type { Call, Facts, Question, RecordId, SeenRecord } from "../../clients/history.ts";
+import type {
+  ClientQuestion,
+  Facts,
+  HistoryCall,
+  RecordId,
+  SeenRecord,
+} from "../../clients/history.ts";
 import { describeInstant } from "../../observe/format.ts";
 import { WORKERS_PREFIX } from "../../plan/programs.ts";
 import { describePartition, isAborted, valueAt } from "../state/topic-model.ts";
-import { type Finding, firstOf, type Property, violated } from "../violation.ts";
+import { type CheckFinding, firstOf, type Property, violated } from "../violation.ts";
 import { describeCall, MARKER, MISSING, type PartitionLog } from "./client-log.ts";
 import { checkRealTime, type Placed } from "./linearizability.ts";
 import { checkTransactions, type TransactionHistory } from "./transactions.ts";
@@ -23,8 +29,10 @@ export interface Poll {
   readonly at: number;
 }
 
-type Send = Call & { readonly question: Extract<Question, { kind: "append" | "topic-append" }> };
-type Read = Call & { readonly facts: Extract<Facts, { kind: "read" }> };
+type Send = HistoryCall & {
+  readonly question: Extract<ClientQuestion, { kind: "append" | "topic-append" }>;
+};
+type Read = HistoryCall & { readonly facts: Extract<Facts, { kind: "read" }> };
 
 /** Where the first record of an append is. Several appends may share an entry. */
 interface Write {
@@ -36,10 +44,10 @@ interface Write {
 
 /** All violations in a finished run. `polls` are reads that are not among the calls. */
 export function checkHistory(
-  history: TransactionHistory & { readonly calls: readonly Call[] },
+  history: TransactionHistory & { readonly calls: readonly HistoryCall[] },
   logs: readonly PartitionLog[],
   polls: readonly Poll[] = [],
-): Finding[] {
+): CheckFinding[] {
   const { calls } = history;
   const sends = calls.filter((call): call is Send => "records" in call.question);
   const reads = calls
@@ -50,10 +58,10 @@ export function checkHistory(
   );
   const allPolls = [...reads.map(pollOf), ...polls];
   const writes = logs.flatMap((log) => writesIn(log, senders));
-  const byCall = new Map<Call, Write[]>(sends.map((call) => [call, []]));
+  const byCall = new Map<HistoryCall, Write[]>(sends.map((call) => [call, []]));
   for (const write of writes) byCall.get(write.call)?.push(write);
 
-  const checkPartition = (log: PartitionLog): (Finding | null)[] => {
+  const checkPartition = (log: PartitionLog): (CheckFinding | null)[] => {
     const own = writes.filter((write) => write.log === log);
     return [
       ...own.map(checkWrite),
@@ -87,7 +95,10 @@ function writesIn(log: PartitionLog, senders: ReadonlyMap<RecordId, Send>): Writ
 }
 
 /** Every record was appended by a client, and is in its partition only once. */
-function checkRecords(log: PartitionLog, senders: ReadonlyMap<RecordId, Send>): Finding | null {
+function checkRecords(
+  log: PartitionLog,
+  senders: ReadonlyMap<RecordId, Send>,
+): CheckFinding | null {
   if (log.topic.startsWith(WORKERS_PREFIX)) return null;
   const offsets = new Map<RecordId, number>();
   for (const [offset, record] of log.records.entries()) {
@@ -108,9 +119,9 @@ function checkOutcome(
   call: Send,
   writes: readonly Write[],
   logs: readonly PartitionLog[],
-): Finding | null {
+): CheckFinding | null {
   const { outcome, facts, question } = call;
-  const found = (property: Property): Finding =>
+  const found = (property: Property): CheckFinding =>
     violated(
       property,
       describeCall(call),
@@ -133,10 +144,10 @@ function isRemoved(log: PartitionLog, offset: number): boolean {
 }
 
 /** The records are together in the partition that they were for, and their conditions held. */
-function checkWrite(write: Write): Finding | null {
+function checkWrite(write: Write): CheckFinding | null {
   const { call, log, offset, index } = write;
   const { question } = call;
-  const found = (property: Property, but: string): Finding =>
+  const found = (property: Property, but: string): CheckFinding =>
     violated(property, describeCall(call), `it is at ${describePlace(write)}, but ${but}`);
   if (question.records.some((record, nth) => log.records[offset + nth] !== record))
     return found("torn-batch", "not whole");
@@ -152,7 +163,7 @@ function checkWrite(write: Write): Finding | null {
 }
 
 /** Within one epoch of a producer, sequences rise with the offsets, and none is left out. */
-function checkSequences(writes: readonly Write[]): Finding | null {
+function checkSequences(writes: readonly Write[]): CheckFinding | null {
   const producerOf = ({ call: { question } }: Write): string =>
     `${question.producerId}/${question.epoch}`;
   const last = new Map<string, { readonly expected: number; readonly end: number }>();
@@ -185,11 +196,11 @@ function pollOf({ question, facts: { node, records }, end: at }: Read): Poll {
 }
 
 /** A read returns the records of the partition from the requested offset on, without a gap. */
-function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): Finding | null {
+function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): CheckFinding | null {
   // Batches are returned whole, so the first record may lie before the requested one.
   let next = Math.min(from ?? Infinity, records[0]?.offset ?? 0);
   for (const { offset, record } of records) {
-    const found = (property: Property, second: string): Finding => {
+    const found = (property: Property, second: string): CheckFinding => {
       const first = `at ${describeInstant(at)} ${node} returned record ${record} at ${describePlace({ log, offset })}`;
       return violated(property, first, second, node);
     };
@@ -216,7 +227,7 @@ function maySkip(
 }
 
 /** Each read of a stream continues where the one before ended. */
-function checkStreams(reads: readonly Read[]): Finding | null {
+function checkStreams(reads: readonly Read[]): CheckFinding | null {
   const ends = new Map<number, number>();
   for (const call of reads) {
     const [{ question }, last] = [call, call.facts.records.at(-1)];
@@ -237,7 +248,7 @@ function checkStreams(reads: readonly Read[]): Finding | null {
 // ---- real time ----
 
 /** The end that a node reports never goes back while it runs. */
-function checkEnds(reads: readonly Read[]): Finding | null {
+function checkEnds(reads: readonly Read[]): CheckFinding | null {
   const lives = new Map<string, Placed[]>();
   for (const call of reads) {
     const { node, life, endOffset: key } = call.facts;
@@ -254,8 +265,8 @@ function checkEnds(reads: readonly Read[]): Finding | null {
 function checkOffsetOrder(
   log: PartitionLog,
   writes: readonly Write[],
-  calls: readonly Call[],
-): Finding | null {
+  calls: readonly HistoryCall[],
+): CheckFinding | null {
   // A late retry may reach a topic that was created again, after the old one has acknowledged the call.
   const placed = writes
     .filter(({ call: { facts }, index }) => facts?.kind !== "appended" || facts.index === index)
@@ -271,7 +282,7 @@ function checkOffsetOrder(
   return checkRealTime(placed);
 }
 
-function confirmedEndOf({ question, outcome, facts }: Call): number | null {
+function confirmedEndOf({ question, outcome, facts }: HistoryCall): number | null {
   if (outcome !== "ok" || facts === null || !("endOffset" in facts)) return null;
   const isLinearizable = question.kind === "seek" && question.consistency === "linearizable";
   return facts.kind !== "read" || isLinearizable ? facts.endOffset : null;
@@ -279,9 +290,9 @@ function confirmedEndOf({ question, outcome, facts }: Call): number | null {
 
 /** All partitions, cursors and fences share one log, so they have one order. */
 function checkEntryOrder(
-  calls: readonly Call[],
-  writes: ReadonlyMap<Call, Write[]>,
-): Finding | null {
+  calls: readonly HistoryCall[],
+  writes: ReadonlyMap<HistoryCall, Write[]>,
+): CheckFinding | null {
   const placed = calls.flatMap((call) => {
     const key = call.facts?.kind === "appended" ? call.facts.index : writes.get(call)?.[0]?.index;
     return key === undefined ? [] : { call, key };

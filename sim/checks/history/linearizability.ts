@@ -6,21 +6,21 @@
 // - If there is none, the calls can take effect in the order of their keys, each at the latest
 //   start among the calls up to it.
 
-import type { Call } from "../../clients/history.ts";
-import { type Finding, type Property, violated } from "../violation.ts";
+import type { HistoryCall } from "../../clients/history.ts";
+import { type CheckFinding, type Property, violated } from "../violation.ts";
 import { describeCall } from "./client-log.ts";
 
 /** A call with its place in the order. Calls with the same key may take effect in any order. */
 export interface Placed {
   readonly key: number;
-  readonly call: Call;
+  readonly call: HistoryCall;
 }
 
 export function checkRealTime(
   placed: readonly Placed[],
   property: Property = "linearizability",
-): Finding | null {
-  let latest: Call | null = null;
+): CheckFinding | null {
+  let latest: HistoryCall | null = null;
   for (const { call } of placed.toSorted((a, b) => a.key - b.key || a.call.start - b.call.start)) {
     // A call without an acknowledgement may take effect at any later time.
     if (latest !== null && call.outcome === "ok" && call.end < latest.start) {

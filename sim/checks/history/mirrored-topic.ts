@@ -1,7 +1,7 @@
 // What the manual promises of a mirror's copy. It knows what was written to the source, what a client
 // reads at the target, and what the mirror has reported, but nothing of the mirror's cursors.
 
-import { type Finding, violated } from "../violation.ts";
+import { type CheckFinding, violated } from "../violation.ts";
 
 /** A committed record of the source. */
 export interface Written {
@@ -20,7 +20,7 @@ export interface Written {
 /** A record that a client has read at the target. */
 export type Copied = Pick<Written, "serial" | "partition" | "key" | "value">;
 
-export class MirroredTopic {
+export class MirroredHistory {
   readonly name: string;
   readonly isCompacted: boolean;
   /** The last record of each partition that the source's topic has now. */
@@ -51,7 +51,7 @@ export class MirroredTopic {
   }
 
   /** Holds at any time: the copy has only committed records, in order, and has skipped none. */
-  checkPart(copy: readonly Copied[]): Finding | null {
+  checkPart(copy: readonly Copied[]): CheckFinding | null {
     const seen = new Set<number>();
     const lasts = new Map<number, number>();
     const serials = new Set(copy.map(({ serial }) => serial));
@@ -72,7 +72,7 @@ export class MirroredTopic {
   }
 
   /** Holds once the mirror has caught up, unless it has stopped the topic. */
-  checkWhole(copy: readonly Copied[]): Finding | null {
+  checkWhole(copy: readonly Copied[]): CheckFinding | null {
     const serials = new Set(copy.map(({ serial }) => serial));
     for (const partition of this.tails.keys()) {
       const records = this.list(partition);
@@ -87,7 +87,7 @@ export class MirroredTopic {
     return null;
   }
 
-  checkStop(code: string, message: string): Finding | null {
+  checkStop(code: string, message: string): CheckFinding | null {
     if (this.causes.has(code)) return null;
     const stopped = `the mirror has stopped ${this.name}: ${message}`;
     return violated("mirror-stop", stopped, `nothing that happened is a cause for "${code}"`);

@@ -33,14 +33,14 @@ import {
 } from "../../../src/core/offload/object-format.ts";
 import type { StoreOperation } from "../../../src/core/ports/object-store.ts";
 import { State } from "../../../src/core/state/state.ts";
-import type { BackupFacts, Call } from "../../clients/history.ts";
+import type { BackupFacts, HistoryCall } from "../../clients/history.ts";
 import { restoredDisk, smallOptions } from "../../cluster/restored-disk.ts";
 import { describeValue } from "../../observe/format.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import type { SimObject, SimStore } from "../../world/sim-store.ts";
 import { onQuickDisk } from "../disk/quick-log.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
-import type { Finding } from "../violation.ts";
+import type { CheckFinding } from "../violation.ts";
 import { describeCall } from "./client-log.ts";
 
 const ID = "1".repeat(32);
@@ -60,7 +60,10 @@ export interface RestoreContext {
 }
 
 /** The first violation, or null. */
-export function checkRestores(calls: readonly Call[], context: RestoreContext): Finding | null {
+export function checkRestores(
+  calls: readonly HistoryCall[],
+  context: RestoreContext,
+): CheckFinding | null {
   const complete: BackupFacts[] = [];
   for (const call of calls) {
     const { facts } = call;
@@ -85,7 +88,7 @@ export function checkRestores(calls: readonly Call[], context: RestoreContext): 
  * before; null if all do, or if there is no such backup. Compacted topics and transactions are left out.
  */
 export function findUnrestored(
-  calls: readonly Call[],
+  calls: readonly HistoryCall[],
   untilMs: number,
   context: RestoreContext,
 ): string | null {

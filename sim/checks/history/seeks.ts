@@ -2,12 +2,12 @@
 // later; for the last n records, where n are left.
 
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
-import type { Call, Facts, Question } from "../../clients/history.ts";
-import type { Finding, Property } from "../violation.ts";
+import type { ClientQuestion, Facts, HistoryCall } from "../../clients/history.ts";
+import type { CheckFinding, Property } from "../violation.ts";
 import { describeCall } from "./client-log.ts";
 
-type SeekCall = Call & {
-  readonly question: Extract<Question, { kind: "seek" }>;
+type SeekCall = HistoryCall & {
+  readonly question: Extract<ClientQuestion, { kind: "seek" }>;
   readonly facts: Extract<Facts, { kind: "read" }>;
 };
 
@@ -16,10 +16,10 @@ type SeekCall = Call & {
  * may have been trimmed during the run.
  */
 export function checkSeeks(
-  calls: readonly Call[],
+  calls: readonly HistoryCall[],
   committed: readonly EntryHead[],
   startOffset: number,
-): Finding | null {
+): CheckFinding | null {
   const batches = committed.filter(({ count, kind }) => count > 0 || kind === "clock");
   const seeks = calls.filter((call): call is SeekCall => {
     return call.question.kind === "seek" && call.outcome === "ok" && call.facts?.kind === "read";
@@ -44,7 +44,7 @@ function checkTime(
   time: number,
   batches: readonly EntryHead[],
   startOffset: number,
-): Finding | null {
+): CheckFinding | null {
   const { records, endOffset } = call.facts;
   const first = records[0];
   const began = first === undefined ? endOffset : first.offset;
@@ -71,7 +71,7 @@ function checkTime(
  * A read of the last `count` records must begin at the first of them or earlier, or at the start of
  * the log.
  */
-function checkLast(call: SeekCall, count: number, startOffset: number): Finding | null {
+function checkLast(call: SeekCall, count: number, startOffset: number): CheckFinding | null {
   const { records, endOffset } = call.facts;
   const first = records[0]?.offset ?? endOffset;
   const bound = Math.max(startOffset, endOffset - count);
@@ -79,6 +79,6 @@ function checkLast(call: SeekCall, count: number, startOffset: number): Finding 
   return found("read-last", call, `it began at offset ${first}, and had to begin by ${bound}`);
 }
 
-function found(property: Property, call: SeekCall, second: string): Finding {
+function found(property: Property, call: SeekCall, second: string): CheckFinding {
   return { property, facts: [describeCall(call), second], node: call.facts.node };
 }

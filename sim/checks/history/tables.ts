@@ -2,7 +2,7 @@
 // record has left it, and that record must be no older than what the table has promised to have.
 
 import { describeInstant } from "../../observe/format.ts";
-import { type Finding, violated } from "../violation.ts";
+import { type CheckFinding, violated } from "../violation.ts";
 
 /** A committed record, whether or not compaction has removed it. */
 export interface TableWrite {
@@ -32,7 +32,7 @@ export interface Sighting {
 }
 
 /** `log` has each partition's records in order. */
-export function checkSighting(sighting: Sighting, log: readonly TableWrite[]): Finding | null {
+export function checkSighting(sighting: Sighting, log: readonly TableWrite[]): CheckFinding | null {
   const { table, atMs, rows, invalid, ends, writes } = sighting;
   const byKey = Map.groupBy(log, ({ key }) => key);
   const toShown = ({ isValue, isInvalid, number }: TableWrite) => {

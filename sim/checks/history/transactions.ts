@@ -1,14 +1,14 @@
 // Checks transactions by what their clients were told and by what readers of committed records got.
 // The log only says where a record is. It is not asked how a transaction ended.
 
-import type { History, RecordId, Transaction } from "../../clients/history.ts";
+import type { CallHistory, ClientTransaction, RecordId } from "../../clients/history.ts";
 import { isDeletion, keyOf } from "../../clients/sim-record.ts";
 import { describeInstant } from "../../observe/format.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
 import { describeRecords, MISSING, type PartitionLog } from "./client-log.ts";
 
 export type TransactionHistory = Pick<
-  History,
+  CallHistory,
   "transactions" | "committedReads" | "consumedTopics"
 >;
 
@@ -23,7 +23,7 @@ interface Sightings {
 export function checkTransactions(
   { transactions, committedReads, consumedTopics }: TransactionHistory,
   logs: readonly PartitionLog[],
-): (Finding | null)[] {
+): (CheckFinding | null)[] {
   if (transactions.length === 0) return [];
   const owners = new Map(transactions.flatMap((each) => each.records.map((id) => [id, each])));
   const sightings: Sightings = { seen: new Map(), hidden: new Map() };
@@ -40,11 +40,11 @@ export function checkTransactions(
 
 /** Adds the reads of one partition to `sightings`, and returns the first one that is wrong. */
 function noteReads(
-  reads: History["committedReads"],
+  reads: CallHistory["committedReads"],
   log: PartitionLog,
-  owners: ReadonlyMap<RecordId, Transaction>,
+  owners: ReadonlyMap<RecordId, ClientTransaction>,
   { seen, hidden }: Sightings,
-): Finding | null {
+): CheckFinding | null {
   for (const { reader, topic, partition, from, end, records, at } of reads) {
     if (topic !== log.topic || partition !== log.ordinal) continue;
     for (let offset = from; offset < end; offset++) {
@@ -66,7 +66,7 @@ function mayBeRemoved(
   { records, startAt, isCompacted }: PartitionLog,
   offset: number,
   at: number,
-  owners: ReadonlyMap<RecordId, Transaction>,
+  owners: ReadonlyMap<RecordId, ClientTransaction>,
 ): boolean {
   const [record = MISSING, ...later] = records.slice(offset);
   const replaces = (other: RecordId): boolean =>
@@ -78,7 +78,7 @@ function mayBeRemoved(
 }
 
 /** Readers get all records of a transaction or none, as its client was told. */
-function checkAtomic(transaction: Transaction, sightings: Sightings): Finding | null {
+function checkAtomic(transaction: ClientTransaction, sightings: Sightings): CheckFinding | null {
   const { records, outcome, commitAt } = transaction;
   const [seen] = records.flatMap((id) => sightings.seen.get(id) ?? []).sort((a, b) => a.at - b.at);
   const [hidden] = records.flatMap((id) => sightings.hidden.get(id) ?? []);
@@ -101,10 +101,10 @@ function checkAtomic(transaction: Transaction, sightings: Sightings): Finding | 
 
 /** Nothing that a producer sends after its successor has started takes effect. */
 function checkFenced(
-  transaction: Transaction,
+  transaction: ClientTransaction,
   stored: ReadonlySet<RecordId>,
   sightings: Sightings,
-): Finding | null {
+): CheckFinding | null {
   const { records, fencedAfter } = transaction;
   if (fencedAfter === null) return null;
   const first = `${describe(transaction)}; it was fenced after ${fencedAfter} records`;
@@ -117,11 +117,11 @@ function checkFenced(
 
 /** A record is the input of one committed transaction at most, and of one once the group is done. */
 function checkConsumed(
-  transactions: readonly Transaction[],
+  transactions: readonly ClientTransaction[],
   log: PartitionLog,
   isDone: boolean,
   sightings: Sightings,
-): Finding | null {
+): CheckFinding | null {
   for (const [offset, record] of log.records.entries()) {
     if (!sightings.seen.has(record)) continue;
     const users = transactions.filter(
@@ -138,7 +138,7 @@ function checkConsumed(
 
 /** Whether a trim may have removed a record before the group committed an offset behind it. */
 function isTrimmedFirst(
-  transactions: readonly Transaction[],
+  transactions: readonly ClientTransaction[],
   { records, startOffset, startAt }: PartitionLog,
   offset: number,
   sightings: Sightings,
@@ -157,11 +157,11 @@ function isTrimmedFirst(
   );
 }
 
-function isCommitted({ outcome, records }: Transaction, { seen }: Sightings): boolean {
+function isCommitted({ outcome, records }: ClientTransaction, { seen }: Sightings): boolean {
   return outcome === "committed" || records.some((id) => seen.has(id));
 }
 
-function describe({ producer, records, outcome }: Transaction): string {
+function describe({ producer, records, outcome }: ClientTransaction): string {
   const state = outcome === "unknown" ? "possibly committed" : outcome;
   return `the ${state} transaction of ${producer} with ${describeRecords(records)}`;
 }

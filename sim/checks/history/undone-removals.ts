@@ -4,7 +4,7 @@
 
 import type { LogIndex, RequestId } from "../../../src/core/base/ids.ts";
 import type { Control } from "../../../src/core/entries/entry.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -22,12 +22,12 @@ export class UndoneRemovals extends Checker {
     this.#truth = truth;
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     const control = request.kind === "append" ? request.draft.control : undefined;
     if (control !== undefined) this.#asked.set(request.requestId, control);
   }
 
-  answered(_node: Computer, answer: Answer): void {
+  answered(_node: Computer, answer: ShortAnswer): void {
     const control = this.#asked.get(answer.requestId);
     if (control !== undefined && answer.kind === "appended")
       this.#changes.set(answer.index, control);

@@ -3,13 +3,13 @@
 
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import type { Api, DecodedOf, RequestOf } from "../../../src/api/kafka/protocol/schema.ts";
-import type { LogView } from "./log-view.ts";
+import type { CommittedView } from "./log-view.ts";
 
 export type ErrorName = keyof typeof ERROR;
-export type Condition = (at: LogView) => boolean;
+export type ClaimCondition = (at: CommittedView) => boolean;
 
 /** What a result is about. */
-export interface Subject {
+export interface ClaimSubject {
   readonly topic?: string | undefined;
   readonly partition?: number;
   readonly group?: string;
@@ -19,7 +19,7 @@ export interface Subject {
 }
 
 /** A part of a response with its error code. For each code it can have, it says when that is true. */
-export interface Expectation extends Subject, Partial<Record<ErrorName, Condition>> {
+export interface Expectation extends ClaimSubject, Partial<Record<ErrorName, ClaimCondition>> {
   readonly code: number;
   /** A success may be as old as the log of the node that answers. */
   readonly isLocal?: true;
@@ -37,24 +37,26 @@ type ExpectationsOf<Of extends Api> = (
   circumstances: Circumstances,
 ) => readonly Expectation[];
 
-export type Rule = readonly [Api, ExpectationsOf<Api>];
+export type ClaimRule = readonly [Api, ExpectationsOf<Api>];
 
-export function rule<Of extends Api>(api: Of, claimsOf: ExpectationsOf<Of>): Rule {
+export function rule<Of extends Api>(api: Of, claimsOf: ExpectationsOf<Of>): ClaimRule {
   return [api, claimsOf as ExpectationsOf<Api>];
 }
 
-export const ALWAYS: Condition = () => true;
+export const ALWAYS: ClaimCondition = () => true;
 
-export function isHolder(at: LogView, { id, by }: Subject): boolean {
+export function isHolder(at: CommittedView, { id, by }: ClaimSubject): boolean {
   const holder = at.holder(id);
   return holder?.producerId === by?.producerId && holder?.epoch === by?.producerEpoch;
 }
 
-const isFenced = (at: LogView, subject: Subject): boolean =>
+const isFenced = (at: CommittedView, subject: ClaimSubject): boolean =>
   at.holder(subject.id) !== null && !isHolder(at, subject);
 
 /** A code that is neither here nor in its claim must not occur, because all requests are valid. */
-export const MEANINGS: Partial<Record<ErrorName, (at: LogView, subject: Subject) => boolean>> = {
+export const MEANINGS: Partial<
+  Record<ErrorName, (at: CommittedView, subject: ClaimSubject) => boolean>
+> = {
   unknownTopicOrPartition: (at, { topic, partition }) => at.partition(topic, partition) === null,
   topicAlreadyExists: (at, { topic }) => at.topic(topic) !== null,
   groupIdNotFound: (at, { group }) => at.group(group) === null,

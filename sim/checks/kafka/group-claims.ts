@@ -15,23 +15,23 @@ import {
   OffsetFetch,
   SyncGroup,
 } from "../../../src/api/kafka/protocol/group-apis.ts";
-import { ALWAYS, type Expectation, haveSame, OF_MEMBERS, type Rule, rule } from "./claims.ts";
-import type { LogView } from "./log-view.ts";
+import { ALWAYS, type ClaimRule, type Expectation, haveSame, OF_MEMBERS, rule } from "./claims.ts";
+import type { CommittedView } from "./log-view.ts";
 import { leaderIs } from "./topic-claims.ts";
 
 const IS_STORED: Readonly<Record<string, boolean>> = { Dead: false, Empty: true };
 
-function membersOf(at: LogView, group: string) {
+function membersOf(at: CommittedView, group: string) {
   return at.group(group)?.generation.members ?? [];
 }
 
-function isRead(at: LogView, group: string, topic: string): boolean {
+function isRead(at: CommittedView, group: string, topic: string): boolean {
   return membersOf(at, group).some(({ topics }) => topics.includes(topic));
 }
 
 /** Whether a commit may name this member and generation. One without a generation names no member. */
 export function mayCommitAs(
-  at: LogView,
+  at: CommittedView,
   group: string,
   memberId: string,
   generation: number,
@@ -46,11 +46,11 @@ export function mayCommitAs(
 
 /** A member must not go on in a generation when the log has a later one. */
 function inGeneration(code: number, group: string, generation: number): Expectation {
-  const none = (at: LogView) => (at.group(group)?.generation.number ?? 0) <= generation;
+  const none = (at: CommittedView) => (at.group(group)?.generation.number ?? 0) <= generation;
   return { ...OF_MEMBERS, code, group, none };
 }
 
-export const GROUP_RULES: readonly Rule[] = [
+export const GROUP_RULES: readonly ClaimRule[] = [
   rule(FindCoordinator, (_, response, { version }) =>
     (version < 4 ? [response] : response.coordinators).map(({ errorCode: code, nodeId }) => {
       return { ...leaderIs(nodeId), code };
@@ -64,7 +64,7 @@ export const GROUP_RULES: readonly Rule[] = [
     inGeneration(errorCode, groupId, generationId),
   ]),
   rule(SyncGroup, ({ groupId: group, generationId, memberId }, { errorCode: code }) => {
-    const none = (at: LogView) =>
+    const none = (at: CommittedView) =>
       at.group(group)?.generation.number === generationId &&
       membersOf(at, group).some(({ id }) => id === memberId);
     return [{ ...OF_MEMBERS, code, group, none }];
@@ -75,7 +75,7 @@ export const GROUP_RULES: readonly Rule[] = [
     }),
   ),
   rule(ConsumerGroupHeartbeat, ({ groupId: group }, { errorCode: code, memberId, assignment }) => {
-    const none = (at: LogView) => {
+    const none = (at: CommittedView) => {
       const owned = membersOf(at, group).find(({ id }) => id === memberId)?.partitions ?? [];
       return (assignment?.topicPartitions ?? []).every(({ topicId, partitions }) => {
         const all = at.topicWithId(topicId)?.partitions ?? [];
@@ -113,9 +113,9 @@ export const GROUP_RULES: readonly Rule[] = [
         { code: errorCode, group, none: ALWAYS },
         ...topics.flatMap(({ name: topic, partitions }) =>
           partitions.map(({ errorCode: code, partitionIndex: partition, committedOffset }) => {
-            const isPending = (at: LogView) => at.isPending(group, topic, partition);
+            const isPending = (at: CommittedView) => at.isPending(group, topic, partition);
             // A stable offset must be read after a moment at which no transaction had one pending.
-            const none = (at: LogView) =>
+            const none = (at: CommittedView) =>
               at.offset(group, topic, partition) === committedOffset &&
               (!requireStable || at.hasBeen((then) => !isPending(then)));
             return { code, group, topic, partition, unstableOffsetCommit: isPending, none };
@@ -153,7 +153,7 @@ export const GROUP_RULES: readonly Rule[] = [
   // Clients join the lists of all brokers, so only the leader's has any groups.
   rule(ListGroups, (_, { errorCode: code, groups }, { isLeader }) => {
     const listed = groups.map(({ groupId }) => groupId);
-    const isWhole = (at: LogView) =>
+    const isWhole = (at: CommittedView) =>
       haveSame(
         listed,
         at.groups.map(({ name }) => name),

@@ -8,13 +8,13 @@ import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import type { Computer, KafkaRequest } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
-import { type ErrorName, type Expectation, MEANINGS, RETRIES, type Rule } from "./claims.ts";
+import { type ClaimRule, type ErrorName, type Expectation, MEANINGS, RETRIES } from "./claims.ts";
 import { GROUP_RULES } from "./group-claims.ts";
-import { LogView } from "./log-view.ts";
+import { CommittedView } from "./log-view.ts";
 import { TOPIC_RULES } from "./topic-claims.ts";
 import { TRANSACTION_RULES } from "./transaction-claims.ts";
 
-export const RULES: ReadonlyMap<Api, Rule[1]> = new Map([
+export const RULES: ReadonlyMap<Api, ClaimRule[1]> = new Map([
   ...TOPIC_RULES,
   ...GROUP_RULES,
   ...TRANSACTION_RULES,
@@ -72,7 +72,7 @@ export class KafkaResponses extends Checker {
     const name = NAMES.get(claim.code) ?? "unknownServerError";
     const isTrue = claim[name] ?? MEANINGS[name];
     for (let index = to; index >= from; index--)
-      if (isTrue?.(new LogView(this.#truth, this.#led, index, from), claim)) return true;
+      if (isTrue?.(new CommittedView(this.#truth, this.#led, index, from), claim)) return true;
     return false;
   }
 }

@@ -15,7 +15,7 @@ export interface TopicView {
   readonly given?: Readonly<Record<`kafka.${string}`, unknown>>;
 }
 
-export interface Bounds {
+export interface ViewBounds {
   readonly start: number;
   readonly stable: number;
   readonly end: number;
@@ -26,7 +26,7 @@ function isShown({ given }: TopicView): boolean {
   return typeof given?.[RESTORE_MARK] !== "string";
 }
 
-export class LogView {
+export class CommittedView {
   readonly index: number;
   readonly #truth: GroundTruth;
   /** The last term in which each node has led, by now. */
@@ -41,12 +41,12 @@ export class LogView {
     this.index = index;
   }
 
-  get before(): LogView {
-    return new LogView(this.#truth, this.#led, this.index - 1, this.#first);
+  get before(): CommittedView {
+    return new CommittedView(this.#truth, this.#led, this.index - 1, this.#first);
   }
 
   /** Whether something is true in this state, or in an earlier one since the request. */
-  hasBeen(isTrue: (at: LogView) => boolean): boolean {
+  hasBeen(isTrue: (at: CommittedView) => boolean): boolean {
     return isTrue(this) || (this.index > this.#first && this.before.hasBeen(isTrue));
   }
 
@@ -88,7 +88,7 @@ export class LogView {
   }
 
   /** The bounds of a partition that does not exist are NaN, so no comparison with them is true. */
-  bounds(topic: string | undefined, ordinal: number): Bounds {
+  bounds(topic: string | undefined, ordinal: number): ViewBounds {
     const partition = this.partition(topic, ordinal);
     if (partition === null) return { start: Number.NaN, stable: Number.NaN, end: Number.NaN };
     const { startOffset: start, endOffset: end } = boundsAt(partition, this.index);

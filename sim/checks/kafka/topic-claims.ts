@@ -22,8 +22,8 @@ import {
   IncrementalAlterConfigs,
 } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/core/entries/kafka-batch.ts";
-import { ALWAYS, type Expectation, haveSame, type Rule, rule } from "./claims.ts";
-import type { LogView } from "./log-view.ts";
+import { ALWAYS, type ClaimRule, type Expectation, haveSame, rule } from "./claims.ts";
+import type { CommittedView } from "./log-view.ts";
 
 const [LATEST, EARLIEST] = [-1, -2];
 /** The source of a setting that the topic has itself. */
@@ -32,7 +32,7 @@ const OF_TOPIC = 1;
 type Configs = readonly { readonly name: string; readonly value: string | null }[];
 type Described = Item<DecodedOf<typeof Metadata.response>["topics"]>;
 
-function hasConfigs(at: LogView, topic: string, configs: Configs = []): boolean {
+function hasConfigs(at: CommittedView, topic: string, configs: Configs = []): boolean {
   const given = at.topic(topic)?.given;
   return !!given && configs.every(({ name, value }) => (given[`kafka.${name}`] ?? null) === value);
 }
@@ -42,7 +42,7 @@ export function leaderIs(brokerId: number, epoch = -1): Expectation {
 }
 
 function described({ errorCode: code, name, topicId, partitions }: Described): Expectation[] {
-  const isSame = (at: LogView) =>
+  const isSame = (at: CommittedView) =>
     at.topic(name)?.partitions.length === partitions.length &&
     (topicId === NO_UUID || at.topicWithId(topicId)?.name === name);
   const leaders = partitions.map(({ leaderId, leaderEpoch }) => leaderIs(leaderId, leaderEpoch));
@@ -57,10 +57,10 @@ const altered = rule(AlterConfigs, ({ resources }, { responses }) =>
   })),
 );
 
-export const TOPIC_RULES: readonly Rule[] = [
+export const TOPIC_RULES: readonly ClaimRule[] = [
   rule(Metadata, (request, { controllerId, topics }) => {
     const names = (all: readonly { name: string | null }[]) => all.map(({ name }) => name);
-    const isWhole = (at: LogView) =>
+    const isWhole = (at: CommittedView) =>
       request.topics !== null || haveSame(names(topics), names(at.topics));
     return [leaderIs(controllerId), { code: 0, none: isWhole }, ...topics.flatMap(described)];
   }),
@@ -81,7 +81,7 @@ export const TOPIC_RULES: readonly Rule[] = [
   ),
   rule(CreatePartitions, ({ topics }, { results }) =>
     results.map(({ errorCode: code, name: topic }, nth) => {
-      const more = (at: LogView) =>
+      const more = (at: CommittedView) =>
         (at.topic(topic)?.partitions.length ?? 0) - (topics[nth]?.count ?? 0);
       return {
         code,
@@ -94,8 +94,8 @@ export const TOPIC_RULES: readonly Rule[] = [
   rule(DeleteTopics, ({ topics }, { responses }) =>
     responses.map(({ errorCode: code, name, topicId }, nth) => {
       const isById = topics[nth]?.name === null;
-      const isGone = (at: LogView) => at.topicWithId(topicId) === null;
-      const none = (at: LogView) => at.deletes(name ?? "") && (!isById || !isGone(at.before));
+      const isGone = (at: CommittedView) => at.topicWithId(topicId) === null;
+      const none = (at: CommittedView) => at.deletes(name ?? "") && (!isById || !isGone(at.before));
       return { code, topic: name ?? "", none, unknownTopicId: isGone };
     }),
   ),
@@ -134,8 +134,8 @@ export const TOPIC_RULES: readonly Rule[] = [
   rule(Fetch, (request, { responses }) =>
     responses.flatMap(({ topic: name, topicId, partitions }, nth) =>
       partitions.map(({ errorCode: code, partitionIndex: partition, ...told }) => {
-        const topicAt = (at: LogView) => name || at.topicWithId(topicId)?.name;
-        const bounds = (at: LogView) => at.bounds(topicAt(at), partition);
+        const topicAt = (at: CommittedView) => name || at.topicWithId(topicId)?.name;
+        const bounds = (at: CommittedView) => at.bounds(topicAt(at), partition);
         const asked = request.topics[nth]?.partitions.find((each) => each.partition === partition);
         // In a session an earlier request may have named the offset. Then the consumer checks it.
         const offset = asked?.fetchOffset ?? -1;
@@ -161,7 +161,7 @@ export const TOPIC_RULES: readonly Rule[] = [
     topics.flatMap(({ name: topic, partitions }, nth) =>
       partitions.map(({ errorCode: code, partitionIndex: partition, offset, timestamp }, place) => {
         const time = request.topics[nth]?.partitions[place]?.timestamp ?? 0;
-        const none = (at: LogView) => {
+        const none = (at: CommittedView) => {
           const { start, stable, end } = at.bounds(topic, partition);
           const last = request.isolationLevel === 0 ? end : stable;
           if (time === LATEST || time === EARLIEST)
@@ -178,7 +178,7 @@ export const TOPIC_RULES: readonly Rule[] = [
     topics.flatMap(({ topic, partitions }, nth) =>
       partitions.map(({ errorCode: code, partition, endOffset }, place) => {
         const epoch = request.topics[nth]?.partitions[place]?.leaderEpoch ?? 0;
-        const none = (at: LogView) =>
+        const none = (at: CommittedView) =>
           endOffset < 0
             ? epoch > at.term
             : at.endOfEpoch(topic, partition, epoch) <= endOffset &&

@@ -13,16 +13,16 @@ import {
 } from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import {
   ALWAYS,
+  type ClaimRule,
+  type ClaimSubject,
   type Expectation,
   haveSame,
   isHolder,
   OF_MEMBERS,
-  type Rule,
   rule,
-  type Subject,
 } from "./claims.ts";
 import { mayCommitAs } from "./group-claims.ts";
-import type { LogView } from "./log-view.ts";
+import type { CommittedView } from "./log-view.ts";
 
 const STATES = {
   empty: "Empty",
@@ -31,22 +31,22 @@ const STATES = {
   aborted: "CompleteAbort",
 };
 
-function isOpen(at: LogView, subject: Subject): boolean {
+function isOpen(at: CommittedView, subject: ClaimSubject): boolean {
   return isHolder(at, subject) && at.holder(subject.id)?.phase === "open";
 }
 
-function hasPartition(at: LogView, subject: Subject): boolean {
+function hasPartition(at: CommittedView, subject: ClaimSubject): boolean {
   const id = at.partition(subject.topic, subject.partition)?.id ?? -1;
   return isOpen(at, subject) && at.holder(subject.id)?.partitions.includes(id) === true;
 }
 
-export const TRANSACTION_RULES: readonly Rule[] = [
+export const TRANSACTION_RULES: readonly ClaimRule[] = [
   rule(InitProducerId, (request, { errorCode: code, ...next }) => {
     const id = request.transactionalId;
     // A producer that names its epoch must not take the id back from a successor.
     const isNext =
       next.producerId !== request.producerId || next.producerEpoch === request.producerEpoch + 1;
-    const none = (at: LogView) => id === null || (isNext && isHolder(at, { id, by: next }));
+    const none = (at: CommittedView) => id === null || (isNext && isHolder(at, { id, by: next }));
     return [{ code, id, by: request, none }];
   }),
   rule(AddPartitionsToTxn, (request, response, { version }) => {
@@ -61,7 +61,7 @@ export const TRANSACTION_RULES: readonly Rule[] = [
       resultsByPartition.map(
         ({ partitionErrorCode: code, partitionIndex: partition }): Expectation => {
           const subject = { id: by.transactionalId, by, topic, partition };
-          const none = (at: LogView) => hasPartition(at, subject);
+          const none = (at: CommittedView) => hasPartition(at, subject);
           return {
             code,
             ...subject,
@@ -98,10 +98,10 @@ export const TRANSACTION_RULES: readonly Rule[] = [
     const [id, wanted] = [by.transactionalId, by.committed ? "committed" : "aborted"];
     // From version 5 on, the response has the next epoch.
     const after = { id, by: next.producerId < 0 ? by : next };
-    const isDone = (at: LogView) => isHolder(at, after) && at.holder(id)?.phase === wanted;
+    const isDone = (at: CommittedView) => isHolder(at, after) && at.holder(id)?.phase === wanted;
     // An abort without a transaction changes nothing in the old protocol.
-    const isIdle = (at: LogView) => isHolder(at, after) && at.holder(id)?.phase === "empty";
-    const isRetry = (at: LogView) =>
+    const isIdle = (at: CommittedView) => isHolder(at, after) && at.holder(id)?.phase === "empty";
+    const isRetry = (at: CommittedView) =>
       at.holder(id)?.phase === wanted &&
       at.holder(id)?.epoch === by.producerEpoch + Number(version >= 5);
     return [
@@ -122,11 +122,11 @@ export const TRANSACTION_RULES: readonly Rule[] = [
       topics.flatMap(({ name: topic, partitions }) =>
         partitions.map(({ errorCode: code, partitionIndex: partition }): Expectation => {
           const by = { producerId, producerEpoch: sent[nth]?.producerEpoch ?? 0 };
-          const subjectAt = (at: LogView) => {
+          const subjectAt = (at: CommittedView) => {
             const id = at.holders.find((each) => each.producerId === producerId)?.id ?? null;
             return { id, by, topic, partition };
           };
-          const isOver = (at: LogView) => !isOpen(at, subjectAt(at));
+          const isOver = (at: CommittedView) => !isOpen(at, subjectAt(at));
           const refusals = {
             producerFenced: isOver,
             invalidProducerEpoch: isOver,
@@ -156,7 +156,7 @@ export const TRANSACTION_RULES: readonly Rule[] = [
     const listed = transactionStates.map(
       (each) => `${each.transactionalId} ${each.transactionState}`,
     );
-    const isWhole = (at: LogView) =>
+    const isWhole = (at: CommittedView) =>
       haveSame(
         listed,
         at.holders.map(({ id, phase }) => `${id} ${STATES[phase]}`),
@@ -169,7 +169,7 @@ export const TRANSACTION_RULES: readonly Rule[] = [
         const told = activeProducers
           .map((each) => each.currentTxnStartOffset)
           .filter((at) => at >= 0);
-        const none = (at: LogView) => {
+        const none = (at: CommittedView) => {
           const { start, stable, end } = at.bounds(topic, partition);
           return stable === Math.max(start, Math.min(end, ...told));
         };

@@ -2,11 +2,11 @@
 // of their ranges. Whether readers still skip the others is checked in history/transactions.ts.
 
 import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
-import { type Finding, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
-export class BoundedAborts extends Outcome {
-  outstanding(): Finding | null {
+export class BoundedAborts extends OutcomeChecker {
+  outstanding(): CheckFinding | null {
     const { abortedRangesMax = Infinity } = this.stage.plan.options.logSizes ?? {};
     const { featureLevel, transactions, topics } = this.truth.state.latest;
     const { abortedCount } = topics.ranges;

@@ -20,14 +20,14 @@ import {
   storeFile,
   TEMPORARY_SUFFIX,
 } from "../../../src/core/log/format/file-names.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { clockErrorMs } from "../retention/retention.ts";
 import { describePartition, type PartitionModel, type TopicVersion } from "../state/topic-model.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 /** Space is freed in whole segments, and members may begin them at different entries. */
 const SEGMENTS_OF_SLACK = 3;
@@ -43,7 +43,7 @@ const OBJECT_BYTES_MIN = 1024 * 1024;
 
 type RetentionLimits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;
 
-export class BoundedDisk extends Outcome {
+export class BoundedDisk extends OutcomeChecker {
   /** When each node last answered a client that has not finished its backup. It keeps its files. */
   readonly #backups = new Map<Computer, { readonly id: RequestId; atMs: number }>();
   /** A node's checkpoints up to this index were on its disk when a fault damaged it. */
@@ -63,11 +63,11 @@ export class BoundedDisk extends Outcome {
     this.#backups.delete(node);
   }
 
-  offered(node: Computer, { kind, requestId }: ClientRequest): void {
+  offered(node: Computer, { kind, requestId }: ShortRequest): void {
     if (kind === "cancel" && this.#backups.get(node)?.id === requestId) this.#backups.delete(node);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const atMs = this.stage.now / 1000;
     if (answer.kind === "backup-begun") this.#backups.set(node, { id: answer.requestId, atMs });
     if (answer.kind !== "backup-part") return;
@@ -76,7 +76,7 @@ export class BoundedDisk extends Outcome {
     else if (backup !== undefined) backup.atMs = atMs;
   }
 
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     const { topics, members } = this.truth;
     const { options } = this.stage.plan;
     const silentSinceMs = this.stage.now / 1000 - (options.backupPatienceMs ?? BACKUP_TIMEOUT_MS);
@@ -106,10 +106,10 @@ export class BoundedDisk extends Outcome {
     { retentionBytes, retentionMs }: RetentionLimits,
     isCompacted = false,
     restBytes = 0,
-  ): Finding | null {
+  ): CheckFinding | null {
     const { committed, topics } = this.truth;
     const property = partition.id === 0 ? "retention-applied" : "topic-retention-applied";
-    const found = (limit: string, has: string): Finding =>
+    const found = (limit: string, has: string): CheckFinding =>
       violated(
         property,
         `${describePartition(partition)} may keep ${limit}`,
@@ -146,7 +146,7 @@ export class BoundedDisk extends Outcome {
   }
 
   /** Records beyond the local retention are offloaded, but for a rest that is not worth an object. */
-  #findDue({ id, partitions, local }: TopicVersion): Finding | null {
+  #findDue({ id, partitions, local }: TopicVersion): CheckFinding | null {
     const { store, options } = this.stage.plan;
     if (local === null || store === undefined) return null;
     const offloaded = this.truth.topics.offload
@@ -161,7 +161,7 @@ export class BoundedDisk extends Outcome {
   // ---- every member frees the space ----
 
   /** The first store has to go if the log can begin at a checkpoint behind it. */
-  #findTrimmedStore(node: Computer): Finding | null {
+  #findTrimmedStore(node: Computer): CheckFinding | null {
     const { name, disk } = node;
     const { startOffset, keptFrom } = this.truth.state;
     const { stores, checkpoints } = this.truth.diskOf(name);
@@ -180,7 +180,7 @@ export class BoundedDisk extends Outcome {
   }
 
   /** The log and the archive together follow the records that are kept, not the history. */
-  #findDeadRecords({ name }: Computer): Finding | null {
+  #findDeadRecords({ name }: Computer): CheckFinding | null {
     const { committed, topics } = this.truth;
     const { stores, archive, noted } = this.truth.diskOf(name);
     if ((noted?.featureLevel ?? 0) < ARCHIVE_LEVEL || this.truth.state.keptFrom === null)
@@ -204,7 +204,7 @@ export class BoundedDisk extends Outcome {
   }
 
   /** Finds an unfinished file, an outdated snapshot, or a cache of a store that is gone. */
-  #findLeftover({ name, disk }: Computer): Finding | null {
+  #findLeftover({ name, disk }: Computer): CheckFinding | null {
     return firstOf(disk.files, (file) => {
       const base = baseOfIndex(file) ?? baseOfSeal(file) ?? baseOfTopics(file);
       const isOrphan = base !== null && !disk.has(storeFile(base));

@@ -9,15 +9,15 @@ import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { clockErrorMs } from "../retention/retention.ts";
-import type { ListedObject } from "../state/offload-model.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
+import type { ModelObject } from "../state/offload-model.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
 import { knowsAges } from "./bounded-disk.ts";
-import { Outcome } from "./outcome.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 /** A run does not wait for a longer grace. */
 const KEEP_MS_MAX = 5000;
 
-export class BoundedStore extends Outcome {
+export class BoundedStore extends OutcomeChecker {
   readonly #deleted = new Set<string>();
   /** Objects have to go if they were expired or dead at the first look. */
   #first: { readonly wallMs: number; readonly index: number } | null = null;
@@ -32,7 +32,7 @@ export class BoundedStore extends Outcome {
     if (operation.kind === "delete") this.#deleted.add(operation.name);
   }
 
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     const { plan, now } = this.stage;
     const { topics, committed } = this.truth;
     const wallMs = WALL_AT_START_MS + now / 1000 - clockErrorMs(plan);
@@ -44,7 +44,7 @@ export class BoundedStore extends Outcome {
     });
   }
 
-  #findNeedless(object: ListedObject, wallMs: number): Finding | null {
+  #findNeedless(object: ModelObject, wallMs: number): CheckFinding | null {
     const { topics } = this.truth;
     const { name, spans, topicId, newestAt } = object;
     if (spans.some(({ id, end }) => topics.localStartOf(id as PartitionId) < end))
@@ -63,7 +63,7 @@ export class BoundedStore extends Outcome {
     return violated("topic-retention-applied", first, `${name} is older, and still listed`);
   }
 
-  #findUndeleted({ name, diedIndex, isSwept }: ListedObject): Finding | null {
+  #findUndeleted({ name, diedIndex, isSwept }: ModelObject): CheckFinding | null {
     const { topics } = this.truth;
     // Claims begin with the first object. A grace that is lowered later may take two hours to apply.
     const keepMs = Math.max(

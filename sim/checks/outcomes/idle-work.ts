@@ -4,8 +4,8 @@
 import { type DiskOperation, isReadOnly } from "../../../src/core/base/disk.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 /** For each peer. One is needed; the others are for trims, repairs and links. */
 const FRAMES_A_HEARTBEAT = 6;
@@ -25,7 +25,7 @@ interface Work {
   lastOperationAt: number;
 }
 
-export class IdleWork extends Outcome {
+export class IdleWork extends OutcomeChecker {
   /** By place. */
   readonly #work: Work[] = [];
   #idleSince = 0;
@@ -75,14 +75,14 @@ export class IdleWork extends Outcome {
     this.fail("sleeps-when-idle", node, first, `it took ${turns} turns`);
   }
 
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     const { plan, now } = this.stage;
     const { heartbeatIntervalMs } = plan.options;
     const idleMs = Math.round((now - this.#idleSince) / 1000);
     const framesMax = (FRAMES_A_HEARTBEAT * plan.nodes * idleMs) / heartbeatIntervalMs;
     return firstOf(this.truth.members, (node) => {
       const { frames, lastOperation: last, lastOperationAt } = this.#of(node);
-      const found = (second: string): Finding =>
+      const found = (second: string): CheckFinding =>
         violated(
           "quiet-when-idle",
           `no client has used ${node.name} for ${idleMs} ms`,

@@ -5,7 +5,7 @@
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 
-export abstract class Outcome extends Checker {
+export abstract class OutcomeChecker extends Checker {
   protected readonly truth: GroundTruth;
 
   constructor(truth: GroundTruth) {

@@ -7,14 +7,14 @@ import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { TopicAnswers } from "../answers/topic-answers.ts";
 import { canRepairEachOther } from "../disk/archive-holes.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 const HOUR_MS = 3_600_000;
 /** The manual promises that log time is set back if it is more than a day ahead. */
 const AHEAD_MS_MAX = 25 * HOUR_MS;
 
-export class Progress extends Outcome {
+export class ProgressChecker extends OutcomeChecker {
   /** Members that have not read a store since the cluster recovered. */
   #unscrubbed = new Set<Computer>();
 
@@ -29,8 +29,8 @@ export class Progress extends Outcome {
       this.#unscrubbed.delete(node);
   }
 
-  outstanding(): Finding | null {
-    const ofMember = (node: Computer): Finding | null =>
+  outstanding(): CheckFinding | null {
+    const ofMember = (node: Computer): CheckFinding | null =>
       this.#findMissingEntry(node) ??
       this.#findMissingRecords(node) ??
       this.#findUnapplied(node) ??
@@ -38,7 +38,7 @@ export class Progress extends Outcome {
     return firstOf(this.truth.members, ofMember) ?? this.#findWrongTime();
   }
 
-  #findMissingEntry({ name }: Computer): Finding | null {
+  #findMissingEntry({ name }: Computer): CheckFinding | null {
     const { committed } = this.truth;
     for (let index = committed.lastIndex; index > 0; index--)
       if (this.truth.gaplessTermAt(name, index) !== committed.at(index)?.term)
@@ -52,7 +52,7 @@ export class Progress extends Outcome {
   }
 
   /** A full member may remove records for a trim that is lost afterwards. */
-  #findMissingRecords({ name, host, disk }: Computer): Finding | null {
+  #findMissingRecords({ name, host, disk }: Computer): CheckFinding | null {
     const { topics, topicAnswers, committed, state } = this.truth;
     const { startIndex = 1, startOffset = 0 } = host?.log() ?? {};
     const archived = this.truth.diskOf(name).archivedIndexes;
@@ -80,7 +80,7 @@ export class Progress extends Outcome {
   }
 
   /** A voter that the majority needs cannot cut its log to get past a lost entry. */
-  #findUnapplied({ name, host, disk }: Computer): Finding | null {
+  #findUnapplied({ name, host, disk }: Computer): CheckFinding | null {
     const { committed, safety } = this.truth;
     const applied = host?.status().appliedIndex ?? Infinity;
     const isNeeded = (safety.memberships.committed?.voters.length ?? 0) < 3;
@@ -90,7 +90,7 @@ export class Progress extends Outcome {
   }
 
   /** Damage that no read has met may stay. So may a lost entry: see `#findUnapplied`. */
-  #findUnrepaired({ name, host }: Computer): Finding | null {
+  #findUnrepaired({ name, host }: Computer): CheckFinding | null {
     const { appliedIndex = 0, disk } = host?.status() ?? {};
     const trouble = disk?.damage ?? null;
     if (trouble === null || appliedIndex < this.truth.committed.lastIndex) return null;
@@ -102,7 +102,7 @@ export class Progress extends Outcome {
     return violated("packs-repaired", "each damaged entry is intact on some member", second, name);
   }
 
-  #findUnfinished(node: Computer): Finding | null {
+  #findUnfinished(node: Computer): CheckFinding | null {
     const { name, host } = node;
     const trouble = host?.status().disk.damage ?? null;
     if (trouble !== null)
@@ -114,7 +114,7 @@ export class Progress extends Outcome {
   }
 
   /** Log time is right again if most voters have the right time. */
-  #findWrongTime(): Finding | null {
+  #findWrongTime(): CheckFinding | null {
     const { committed, members, voterPlaces, safety } = this.truth;
     const { timestamp = 0 } = committed.at(committed.lastIndex) ?? {};
     const aheadMs = Math.round(timestamp - WALL_AT_START_MS - this.stage.now / 1000);

@@ -7,7 +7,7 @@ import type { Notice } from "../../../src/core/base/notice.ts";
 import { isEmptied } from "../../../src/core/entries/entry.ts";
 import { WINDOW_PARTS } from "../../../src/core/node/wire/snapshot-wire.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { ClientRequest } from "../../cluster/requests.ts";
+import type { ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { clockErrorMs } from "../retention/retention.ts";
@@ -17,15 +17,15 @@ import {
   type TopicBatch,
   type TopicVersion,
 } from "../state/topic-model.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 /** Work is due after twice its limit and this time. Each run loses its beginning and its end. */
 const SLACK_MS = 9000;
 /** A node must doubt a longer rest, because it looks like a wrong clock. */
 const DOUBTED_MS = 25 * 3_600_000;
 
-export class RestingWork extends Outcome {
+export class RestingWork extends OutcomeChecker {
   /** When each entry was first committed, in ms, by index. */
   readonly #committedAt: number[] = [0];
   /** When each batch was first sent, by its checksum. */
@@ -51,7 +51,7 @@ export class RestingWork extends Outcome {
     if (what === "backup-ended") this.#backups.delete(node);
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.kind === "append" && !this.#offeredAt.has(request.draft.bodyCrc))
       this.#offeredAt.set(request.draft.bodyCrc, this.stage.now / 1000);
   }
@@ -64,7 +64,7 @@ export class RestingWork extends Outcome {
     const topics = this.truth.topics
       .topicsAt(Infinity)
       .filter((topic) => this.#isPlainAndUnchanged(topic));
-    const ofTopic = ({ partitions, settings }: TopicVersion): Finding | null =>
+    const ofTopic = ({ partitions, settings }: TopicVersion): CheckFinding | null =>
       firstOf(partitions, (partition) => {
         const { cleanup, tombstoneMs, compactAfterMs, retentionMs, retentionBytes } = settings;
         if (cleanup === "compact")
@@ -79,7 +79,7 @@ export class RestingWork extends Outcome {
     return local === null && this.truth.topics.topicAt(name, id)?.settings === settings;
   }
 
-  #findEarly(partition: PartitionModel, limitMs: number): Finding | null {
+  #findEarly(partition: PartitionModel, limitMs: number): CheckFinding | null {
     const { plan } = this.stage;
     if (restsOf(plan).some((ms) => ms <= DOUBTED_MS)) return null;
     return firstOf(partition.starts, ({ index, value }) => {
@@ -93,7 +93,7 @@ export class RestingWork extends Outcome {
     });
   }
 
-  #findExpired(partition: PartitionModel, limitMs: number): Finding | null {
+  #findExpired(partition: PartitionModel, limitMs: number): CheckFinding | null {
     const due = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
     return this.#findOnDisks(
       partition,
@@ -107,7 +107,7 @@ export class RestingWork extends Outcome {
    * The last record of a partition always stays. The manual allows a running node another day for few
    * tombstones, which no plan lasts, so this needs a restart after each rest.
    */
-  #findReplaced(partition: PartitionModel, limitMs: number): Finding | null {
+  #findReplaced(partition: PartitionModel, limitMs: number): CheckFinding | null {
     const rests = restsOf(this.stage.plan).length / this.stage.nodes.length;
     if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
@@ -157,7 +157,7 @@ export class RestingWork extends Outcome {
     due: readonly TopicBatch[],
     limitMs: number,
     why: string,
-  ): Finding | null {
+  ): CheckFinding | null {
     // A member needs its time after it has joined, and tombstones wait for all members.
     const joined = this.truth.committed.heads.findLast(({ kind }) => kind === "membership");
     if (joined === undefined || !this.#isOverdue(joined.index, limitMs)) return null;
@@ -177,7 +177,7 @@ export class RestingWork extends Outcome {
     });
   }
 
-  #findIdleGroup(): Finding | null {
+  #findIdleGroup(): CheckFinding | null {
     const { committed, topics } = this.truth;
     const limitMs = topics.settingAt("offsets-expiry-ms", Infinity);
     const usedAt = new Map<string, LogIndex>();

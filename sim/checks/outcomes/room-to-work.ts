@@ -6,11 +6,11 @@ import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
 import type { LogIndex, NodeId, RequestId } from "../../../src/core/base/ids.ts";
 import { FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan, PlannedFault } from "../../plan/plan.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 /** Stands for the manual's minute. A simulated disk is slow for the length of its rounds. */
 export const FREED_WITHIN_MS = 2400;
@@ -40,7 +40,7 @@ interface Stop {
   isChecked: boolean;
 }
 
-export class RoomToWork extends Outcome {
+export class RoomToWork extends OutcomeChecker {
   /** Nodes whose disks have refused a write, as when a snapshot needs room for a second copy. */
   readonly #overrun = new Set<Computer>();
   /** Those of them whose disks have been nearly full ever since. */
@@ -117,13 +117,13 @@ export class RoomToWork extends Outcome {
     return bytes > (this.stage.plan.options.workBytes ?? Infinity) / 2;
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (request.kind === "begin-backup") this.#backedUp.add(node);
     if (request.kind === "append" && request.draft.control !== undefined)
       this.#controls.get(node)?.set(request.requestId, request.draft.kind);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const kind = this.#controls.get(node)?.get(answer.requestId);
     this.#controls.get(node)?.delete(answer.requestId);
     if (kind === undefined || answer.kind !== "fault" || answer.fault.code !== "disk-full") return;
@@ -161,7 +161,7 @@ export class RoomToWork extends Outcome {
   }
 
   /** A member that is nearly full has no removed records in its archive. */
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     const dead = this.#deadEntries();
     return firstOf(this.truth.members, (node) => {
       if (node.host?.status().disk.room !== "scarce" || this.#backedUp.has(node)) return null;

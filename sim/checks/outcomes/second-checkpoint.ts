@@ -3,11 +3,11 @@
 // The no-op that it may append for this must not repeat, which idle-work.ts checks.
 
 import { indexOfCheckpoint } from "../../../src/core/log/format/file-names.ts";
-import { type Finding, violated } from "../violation.ts";
-import { Outcome } from "./outcome.ts";
+import { type CheckFinding, violated } from "../violation.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
-export class SecondCheckpoint extends Outcome {
-  outstanding(): Finding | null {
+export class SecondCheckpoint extends OutcomeChecker {
+  outstanding(): CheckFinding | null {
     const [voter, ...others] = this.truth.safety.memberships.committed?.voters ?? [];
     const node = this.truth.members.find(({ raft }) => raft?.self === voter);
     if (others.length > 0 || node?.host == null) return null;

@@ -5,12 +5,12 @@ import { NO_TERM, type NodeId, type Term } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { isQuorumOf } from "../raft/majorities.ts";
-import { Outcome } from "./outcome.ts";
+import { OutcomeChecker } from "./outcome.ts";
 
 /** Split votes are rare, so a correct cluster all but never needs more. */
 const ELECTIONS_MAX = 10;
 
-export class StableTerm extends Outcome {
+export class StableTerm extends OutcomeChecker {
   /** The highest term so far, and how often it rose since healing. */
   #term = 0;
   #elections = 0;

@@ -13,7 +13,7 @@ import {
   recordCount,
 } from "../../../src/core/entries/entry.ts";
 import { PRODUCER_IDLE_MS } from "../../../src/core/state/producers.ts";
-import type { Report } from "../violation.ts";
+import type { ReportViolation } from "../violation.ts";
 import { printOf } from "./lineage.ts";
 
 interface Committed {
@@ -24,7 +24,7 @@ interface Committed {
 }
 
 export class CommittedLog {
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #entries: Committed[] = [];
   /** Whether log time was ever set back. */
   hasSetBack = false;
@@ -34,7 +34,7 @@ export class CommittedLog {
   readonly #lastOf = new Map<string, EntryHead>();
   #end: LogPoint = LOG_START;
 
-  constructor(report: Report) {
+  constructor(report: ReportViolation) {
     this.#report = report;
   }
 

@@ -12,7 +12,7 @@ import {
 } from "../../../src/core/base/ids.ts";
 import type { Membership } from "../../../src/core/entries/cluster-members.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { isQuorumOf } from "./majorities.ts";
@@ -64,7 +64,7 @@ export class ConfirmedReads extends Checker {
       ledIn(this.#lives[place] as Life, raft.term).membership = raft.membership;
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (request.kind !== "check-tail" && request.kind !== "begin-backup") return;
     const life = this.#lives[node.place] as Life;
     const askedBefore = life.asked.size;
@@ -111,7 +111,7 @@ export class ConfirmedReads extends Checker {
     }
   }
 
-  answered(node: Computer, { kind, requestId }: Answer): void {
+  answered(node: Computer, { kind, requestId }: ShortAnswer): void {
     const life = this.#lives[node.place] as Life;
     const read = life.own.get(requestId);
     if (read === undefined) return;

@@ -3,7 +3,7 @@
 
 import type { NodeId, Term } from "../../../src/core/base/ids.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
-import type { Property, Report } from "../violation.ts";
+import type { Property, ReportViolation } from "../violation.ts";
 import { printOf } from "./lineage.ts";
 import type { Durability, Safety } from "./safety.ts";
 import type { Vote } from "./vote.ts";
@@ -13,9 +13,9 @@ type MessageOf<Kind extends RaftMessage["kind"]> = Extract<RaftMessage, { kind: 
 export class DurabilityChecker {
   readonly #safety: Safety;
   readonly #durability: Durability;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
 
-  constructor(safety: Safety, durability: Durability, report: Report) {
+  constructor(safety: Safety, durability: Durability, report: ReportViolation) {
     this.#safety = safety;
     this.#durability = durability;
     this.#report = report;

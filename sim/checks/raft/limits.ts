@@ -15,7 +15,7 @@ import type { GroundTruth } from "../ground-truth.ts";
 const TURNS_PER_CHECK = 13;
 const BOUNDED_MAIL = MAIL_CLASSES.filter(isBoundedMail);
 
-export class Limits extends Checker {
+export class LimitsChecker extends Checker {
   readonly #truth: GroundTruth;
   /** By place: a leader without a majority that has room, until a reply may say otherwise. */
   readonly #blocked: (RaftStatus | null)[] = [];

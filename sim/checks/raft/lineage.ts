@@ -6,7 +6,7 @@ import { plural } from "../../../src/core/base/encoding/counts.ts";
 import { type LogIndex, NO_TERM, type NodeId, type Term } from "../../../src/core/base/ids.ts";
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
-import type { Report } from "../violation.ts";
+import type { ReportViolation } from "../violation.ts";
 
 /** Where the entries of a term begin, and the entry before them. */
 interface TermStart {
@@ -26,12 +26,12 @@ interface Seen {
 export type Act = "wrote to its disk" | "sent";
 
 export class Lineage {
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   /** By index, then by term. There are only a few terms per index. */
   readonly #seen: Map<Term, Seen>[] = [];
   readonly #starts = new Map<Term, TermStart>();
 
-  constructor(report: Report) {
+  constructor(report: ReportViolation) {
     this.#report = report;
   }
 

@@ -8,7 +8,7 @@ import type { LogPoint } from "../../../src/core/entries/entry.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { DiskWatch } from "../disk/disk-watch.ts";
-import type { Property, Report } from "../violation.ts";
+import type { Property, ReportViolation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 interface Owed {
@@ -24,7 +24,7 @@ type TermBefore = (index: LogIndex, lastTerm: Term) => Term | null;
 export class LostEntries {
   readonly #committed: CommittedLog;
   readonly #termBefore: TermBefore;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #owed = new Map<NodeId, Owed>();
   /** What the originals of a copy had, until the copy has caught up. */
   readonly #forgotten = new Map<NodeId, Owed[]>();
@@ -34,7 +34,7 @@ export class LostEntries {
    */
   readonly #judged = new Map<NodeId, number>();
 
-  constructor(committed: CommittedLog, termBefore: TermBefore, report: Report) {
+  constructor(committed: CommittedLog, termBefore: TermBefore, report: ReportViolation) {
     this.#committed = committed;
     this.#termBefore = termBefore;
     this.#report = report;

@@ -14,7 +14,7 @@ import { isVoterIn, type Membership, nameOf } from "../../../src/core/entries/cl
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { Report } from "../violation.ts";
+import type { ReportViolation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Lineage } from "./lineage.ts";
 import { findUnasked } from "./membership-details.ts";
@@ -36,7 +36,7 @@ interface Held {
 export class Memberships {
   readonly #lineage: Lineage;
   readonly #committed: CommittedLog;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #placed: Placed[] = [];
   readonly #held = new Map<NodeId, Held>();
   /** The state of each node when its committed membership was last checked. */
@@ -44,7 +44,7 @@ export class Memberships {
   readonly #asked = new Set<NodeId>();
   readonly #wishes: MembershipChange[] = [];
 
-  constructor(lineage: Lineage, committed: CommittedLog, report: Report) {
+  constructor(lineage: Lineage, committed: CommittedLog, report: ReportViolation) {
     this.#lineage = lineage;
     this.#committed = committed;
     this.#report = report;

@@ -8,7 +8,7 @@ import type { EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import { NOT_A_MEMBER } from "../../../src/core/raft/raft-status.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { Property, Report } from "../violation.ts";
+import type { Property, ReportViolation } from "../violation.ts";
 import { CommittedLog } from "./committed-log.ts";
 import { type Act, Lineage, printOf } from "./lineage.ts";
 import { describeMembership, Memberships } from "./memberships.ts";
@@ -56,7 +56,7 @@ export class Safety {
   /** The membership in which the last commit was made. */
   #electorate: Membership = NO_MEMBERS;
   readonly #durability: Durability;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #watched = new Map<NodeId, Watched>();
   readonly #leaders = new Map<Term, Leadership>();
   readonly #candidacies = new Map<string, Candidacy>();
@@ -65,7 +65,7 @@ export class Safety {
   /** Elections in which the leader's log is not known yet, with what it must contain. */
   readonly #elections = new Map<Term, { readonly node: NodeId; readonly index: LogIndex }>();
 
-  constructor(durability: Durability, report: Report) {
+  constructor(durability: Durability, report: ReportViolation) {
     this.#durability = durability;
     this.#report = report;
     this.lineage = new Lineage(report);

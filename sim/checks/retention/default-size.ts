@@ -3,14 +3,14 @@
 
 import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
-import { type Finding, violated } from "../violation.ts";
+import { type CheckFinding, violated } from "../violation.ts";
 
 /** Finds a committed trim that leaves less than the limit. Clients may have asked for those up to `requested`. */
 export function findShortDefault(
   heads: readonly EntryHead[],
   limitBytes: number,
   requested: number,
-): Finding | null {
+): CheckFinding | null {
   let [hasHadTopics, hasArchive, startOffset] = [false, false, requested];
   for (const { control, index } of heads) {
     hasHadTopics ||= control?.kind === "topic";

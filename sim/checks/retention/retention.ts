@@ -7,7 +7,7 @@ import type { NodeId, Offset, Term } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { ClientRequest } from "../../cluster/requests.ts";
+import type { ShortRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -157,7 +157,7 @@ export class RetentionWatch extends Checker {
     this.#hasSteps = stage.plan.mishaps.some(({ kind }) => kind === "wall-step");
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.kind !== "append" || request.topic !== undefined) return;
     const { control } = request.draft;
     if (control?.kind === "trim") this.#requested = Math.max(this.#requested, control.startOffset);

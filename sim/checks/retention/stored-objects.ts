@@ -10,7 +10,7 @@ import { type Entry, isMarker } from "../../../src/core/entries/entry.ts";
 import { decodeBlock, decodeDirectory } from "../../../src/core/offload/object-format.ts";
 import { SHORT_READ } from "../../../src/core/offload/object-reads.ts";
 import type { StoreOperation, StoreResult } from "../../../src/core/ports/object-store.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
 import { nameOf } from "../../world/server.ts";
@@ -19,7 +19,7 @@ import { byPartition } from "../answers/fetch-parts.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
-import type { ListedObject, Span } from "../state/offload-model.ts";
+import type { ModelObject, Span } from "../state/offload-model.ts";
 import { describePartition, isAborted, type PartitionModel } from "../state/topic-model.ts";
 
 /** How a fault names an object. */
@@ -44,7 +44,7 @@ interface StoredFrame {
 export class StoredObjects extends Checker {
   readonly #truth: GroundTruth;
   readonly #written = new Map<string, Written>();
-  readonly #fetches = new Map<RequestId, ClientRequest>();
+  readonly #fetches = new Map<RequestId, ShortRequest>();
   /** When each entry was first known to be committed, in ms. */
   readonly #committedAtMs: number[] = [0];
   #checked = 0;
@@ -110,11 +110,11 @@ export class StoredObjects extends Checker {
     known.isDeleted ||= operation.kind === "delete";
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  offered(_node: Computer, request: ShortRequest): void {
     if (request.kind.startsWith("fetch")) this.#fetches.set(request.requestId, request);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const request = this.#fetches.get(answer.requestId);
     if (request === undefined) return;
     this.#fetches.delete(answer.requestId);
@@ -138,7 +138,7 @@ export class StoredObjects extends Checker {
       );
   }
 
-  #checkListed(object: ListedObject): void {
+  #checkListed(object: ModelObject): void {
     const { name, index } = object;
     const written = this.#written.get(name);
     // A restored log lists the objects of a former cluster.
@@ -154,7 +154,7 @@ export class StoredObjects extends Checker {
     if (wrong !== null) this.fail("object-true", null, `entry ${index} lists ${name}`, wrong);
   }
 
-  #validate(object: ListedObject, written: Written | undefined): string | null {
+  #validate(object: ModelObject, written: Written | undefined): string | null {
     if (written === undefined || written.isDeleted) return "the store does not have it";
     if (!written.isReadByOther && !this.#wasAlone) return "no second voter has read it intact";
     const frames = framesIn(written.bytes, object);
@@ -207,7 +207,7 @@ export class StoredObjects extends Checker {
     this.fail("object-stays", node, first, deletes);
   }
 
-  #checkFault(node: Computer, request: ClientRequest, fault: Fault): void {
+  #checkFault(node: Computer, request: ShortRequest, fault: Fault): void {
     this.#checkHidden(node, request, fault);
     if (fault.code !== "damaged" || !fault.file.startsWith(OBJECT_PREFIX)) return;
     const { store, plan } = this.stage;
@@ -228,7 +228,7 @@ export class StoredObjects extends Checker {
   }
 
   /** A fault covers the offset that was asked for, and is not that of a neighbour of its object. */
-  #checkHidden(node: Computer, request: ClientRequest, fault: Fault): void {
+  #checkHidden(node: Computer, request: ShortRequest, fault: Fault): void {
     if (fault.code !== "damaged" && fault.code !== "store-unavailable") return;
     const name = fault.code === "damaged" ? fault.file.slice(OBJECT_PREFIX.length) : fault.object;
     const wanted = this.#objectFor(request, name);
@@ -255,7 +255,7 @@ export class StoredObjects extends Checker {
   }
 
   /** The object with the offset that a fetch asks for, in the topic of the object `beside`. */
-  #objectFor(request: ClientRequest, beside: string): ListedObject | undefined {
+  #objectFor(request: ShortRequest, beside: string): ModelObject | undefined {
     if (request.kind !== "fetch" || request.notBefore !== undefined) return undefined;
     const { topics } = this.#truth;
     const { objects } = topics.offload;
@@ -269,7 +269,7 @@ export class StoredObjects extends Checker {
 }
 
 /** By index; or why the object cannot be read. */
-function framesIn(bytes: FrozenBytes, object: ListedObject): Map<number, StoredFrame> | string {
+function framesIn(bytes: FrozenBytes, object: ModelObject): Map<number, StoredFrame> | string {
   const directory = decodeDirectory(bytes, object);
   if (typeof directory === "string") return directory;
   const frames = new Map<number, StoredFrame>();

@@ -12,7 +12,7 @@ import {
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
 import type { TopicSettings } from "../../../src/core/entries/topics.ts";
-import type { ClientRequest } from "../../cluster/requests.ts";
+import type { ShortRequest } from "../../cluster/requests.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { places } from "../../plan/script.ts";
 import { nameOf as nameAt } from "../../world/server.ts";
@@ -27,7 +27,7 @@ import {
   type TopicBatch,
   type TopicModel,
 } from "../state/topic-model.ts";
-import type { Finding } from "../violation.ts";
+import type { CheckFinding } from "../violation.ts";
 import {
   areMostClocksRight,
   clockErrorMs,
@@ -47,7 +47,7 @@ interface Proposed {
   readonly announced: LogIndex;
 }
 
-export class TopicRetention {
+export class TopicRetentionModel {
   readonly #model: TopicModel;
   readonly #committed: CommittedLog;
   readonly #plan: Plan;
@@ -78,7 +78,7 @@ export class TopicRetention {
   }
 
   /** A restored cluster has trims that were requested from the former one. */
-  inherit(former: TopicRetention): void {
+  inherit(former: TopicRetentionModel): void {
     for (const trim of former.#requested) this.#requested.add(trim);
     for (const [place, offset] of former.#furthest) this.#furthest.set(place, offset);
     for (const [entry, proposed] of former.#proposed) this.#proposed.set(entry, proposed);
@@ -92,7 +92,7 @@ export class TopicRetention {
 
   /** `voters` returns the places of the voters that answer, and the number of all voters. */
   offered(
-    request: ClientRequest,
+    request: ShortRequest,
     now: Instant,
     voters: () => [readonly number[], number] = () => [[], 0],
   ): void {
@@ -124,7 +124,7 @@ export class TopicRetention {
   }
 
   /** Finds an entry that has removed too much. */
-  findEarlyTrim(): Finding | null {
+  findEarlyTrim(): CheckFinding | null {
     for (const partition of this.#model.partitions) {
       let before = 0;
       for (const { index, value } of partition.starts) {
@@ -144,7 +144,7 @@ export class TopicRetention {
   }
 
   /** Finds a trim of a compacted topic that removes a record which nothing replaces. */
-  findLostKey(compacted: Pick<CompactedTopics, "firstNeeded">): Finding | null {
+  findLostKey(compacted: Pick<CompactedTopics, "firstNeeded">): CheckFinding | null {
     for (const partition of this.#model.partitions) {
       const { topic, ordinal, starts } = partition;
       // A full disk removes records for a requested trim, even if it is never committed.
@@ -180,7 +180,7 @@ export class TopicRetention {
     index: LogIndex,
     before: number,
     startOffset: number,
-  ): Finding | null {
+  ): CheckFinding | null {
     const { topic, ordinal, batches } = partition;
     const isOld = index <= readOldHistory(this.#plan).length;
     if (isOld || this.#requested.has(trimName(topic, ordinal, startOffset))) return null;

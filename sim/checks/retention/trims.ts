@@ -9,7 +9,7 @@ import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/
 import type { Control, EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { ClientRequest } from "../../cluster/requests.ts";
+import type { ShortRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -18,11 +18,11 @@ import { readOldHistory } from "../old-history.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";
 import { AnsweringVoters } from "./answering-voters.ts";
 import { findShortDefault } from "./default-size.ts";
-import { TopicRetention } from "./topic-retention.ts";
+import { TopicRetentionModel } from "./topic-retention.ts";
 
-export class Trims extends Checker {
+export class TrimsChecker extends Checker {
   readonly #truth: GroundTruth;
-  readonly #retention: TopicRetention;
+  readonly #retention: TopicRetentionModel;
   readonly #answering = new AnsweringVoters();
   /** Whether a leader may trim the default topic by itself. */
   #hasLimits: boolean;
@@ -43,7 +43,7 @@ export class Trims extends Checker {
     this.#shortenings = plan.mishaps.filter(({ kind }) => kind === "shorten-retention").length;
     this.#hasLimits = this.#shortenings > 1 || retentionBytes !== null || retentionMs !== null;
     this.#truth = truth;
-    this.#retention = new TopicRetention(truth.topics, truth.committed, plan);
+    this.#retention = new TopicRetentionModel(truth.topics, truth.committed, plan);
     for (const { head } of readOldHistory(plan))
       if (head.control?.kind === "trim")
         this.#request(head.control.partition?.id ?? 0, head.control.startOffset);
@@ -54,7 +54,7 @@ export class Trims extends Checker {
     }));
   }
 
-  inherit(former: Trims): void {
+  inherit(former: TrimsChecker): void {
     this.#retention.inherit(former.#retention);
   }
 
@@ -87,7 +87,7 @@ export class Trims extends Checker {
     return this.#answering.placesFor(this.stage, raft).filter((place) => running.includes(place));
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     if (request.kind !== "append") return;
     this.#retention.offered(request, this.stage.now, () => [
       this.#knownClocks(node),

@@ -14,7 +14,7 @@ import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
-import { type Finding, firstOf, violated } from "../violation.ts";
+import { type CheckFinding, firstOf, violated } from "../violation.ts";
 
 const STATE_BYTES = 8;
 
@@ -69,7 +69,7 @@ export class CountingMachines extends Checker {
   }
 
   /** The machine of a member gets to the end of the committed records. */
-  outstanding(): Finding | null {
+  outstanding(): CheckFinding | null {
     return firstOf(this.stage.nodes, ({ name, host, raft, isOutside, disk }) => {
       if (raft === null || isOutside || disk.isDamaged) return null;
       const [own, due] = [this.#machines.get(name)?.endOffset, host?.status().endOffset];

@@ -6,7 +6,7 @@ import { type EntryHead, isMarker, partitionOf } from "../../../src/core/entries
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { printOf } from "../raft/lineage.ts";
-import { type Finding, violated } from "../violation.ts";
+import { type CheckFinding, violated } from "../violation.ts";
 import { StateModel } from "./state-model.ts";
 
 const WEEK_MS = 7 * 24 * 3_600_000;
@@ -50,7 +50,7 @@ export function checkExpiries(
   log: readonly EntryHead[],
   producersMax: number,
   lacksMemory = false,
-): Finding | null {
+): CheckFinding | null {
   if (!log.some(isExpiry)) return null;
   const model = new IdleModel(producersMax, lacksMemory);
   for (const head of log) {

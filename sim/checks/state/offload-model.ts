@@ -12,7 +12,7 @@ export interface Span {
   readonly end: number;
 }
 
-export interface ListedObject extends StoredObject {
+export interface ModelObject extends StoredObject {
   /** The entry that stored it. */
   readonly index: number;
   readonly topicId: number;
@@ -25,14 +25,14 @@ export interface ListedObject extends StoredObject {
 
 export class OffloadModel {
   /** All that were ever listed, in that order. */
-  readonly objects: ListedObject[] = [];
+  readonly objects: ModelObject[] = [];
   /** The writer that an operator has asked to adopt all objects; null if there is none. */
   adopter: string | null = null;
   /** The partitions of topics with live objects: which of their offsets readers get from those. */
   readonly #offloaded = new Map<number, Span & { readonly topicId: number }>();
   readonly #localStartOf: (id: number) => number;
   /** Oldest first. */
-  readonly #unswept: ListedObject[] = [];
+  readonly #unswept: ModelObject[] = [];
 
   constructor(localStartOf: (id: number) => number) {
     this.#localStartOf = localStartOf;
@@ -48,13 +48,13 @@ export class OffloadModel {
     return this.#offloaded.get(id)?.end ?? 0;
   }
 
-  liveOf(topicId: number): ListedObject[] {
+  liveOf(topicId: number): ModelObject[] {
     return this.objects.filter((each) => each.topicId === topicId && each.diedIndex === Infinity);
   }
 
   /** As a checkpoint has them. */
   parts(): object {
-    const rowOf = ({ name, index }: ListedObject) => ({ name, index });
+    const rowOf = ({ name, index }: ModelObject) => ({ name, index });
     const ids = new Set([...this.#offloaded.values()].map(({ topicId }) => topicId));
     const deaths = [...new Set(this.#unswept.map(({ diedIndex }) => diedIndex))];
     return {

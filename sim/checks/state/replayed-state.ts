@@ -12,7 +12,7 @@ import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import { decodeCheckpoint } from "../../../src/core/state/checkpoint.ts";
 import { CURSORS_MAX, encodeStateAt, State } from "../../../src/core/state/state.ts";
 import { decodePages } from "../../../src/core/state/topics-checkpoint.ts";
-import type { Finding } from "../violation.ts";
+import type { CheckFinding } from "../violation.ts";
 import { StateModel, type StateParts } from "./state-model.ts";
 
 /** Checkpoints of longer logs have fewer batches of producers than the model. */
@@ -21,7 +21,7 @@ const ENTRIES_MAX = 16_000;
 const PARTS = 3;
 
 /** The first difference, or null. `log` begins at index 1. */
-export function checkReplay(log: readonly EntryHead[], producersMax: number): Finding | null {
+export function checkReplay(log: readonly EntryHead[], producersMax: number): CheckFinding | null {
   const heads = log.slice(0, ENTRIES_MAX);
   // No run fills the table of cursors, so some replays have a small one.
   const cursorsMax = [CURSORS_MAX, 1, 2][heads.length % 3] as number;
@@ -53,7 +53,7 @@ export function checkReplay(log: readonly EntryHead[], producersMax: number): Fi
   return null;
 }
 
-function found(index: LogIndex, second: string): Finding {
+function found(index: LogIndex, second: string): CheckFinding {
   const first = `the committed entries up to index ${index} determine the state`;
   return { property: "state-agrees", facts: [first, second], node: null };
 }

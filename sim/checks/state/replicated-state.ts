@@ -14,7 +14,7 @@ import type { Checkpoint } from "../../../src/core/log/format/checkpoint.ts";
 import { decodeCheckpoint, encodeCheckpoint } from "../../../src/core/state/checkpoint.ts";
 import { encodeStateAt, State } from "../../../src/core/state/state.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
-import { type Report, violated } from "../violation.ts";
+import { type ReportViolation, violated } from "../violation.ts";
 
 /** A start of the log, and the entry that sets it. */
 interface Start {
@@ -24,14 +24,14 @@ interface Start {
 
 export class ReplicatedState {
   readonly #committed: CommittedLog;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   /** Keeps its whole history, because it is asked for any index. */
   readonly #state: State;
   readonly #starts: Start[] = [];
   #announcedStart = 0 as Offset;
   #isDefined = true;
 
-  constructor(committed: CommittedLog, producersMax: number, report: Report) {
+  constructor(committed: CommittedLog, producersMax: number, report: ReportViolation) {
     this.#committed = committed;
     this.#report = report;
     this.#state = State.empty(producersMax);

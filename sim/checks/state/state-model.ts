@@ -44,7 +44,7 @@ interface Cursor {
   readonly index: number;
 }
 
-export interface Topic {
+export interface ModelTopic {
   readonly name: string;
   readonly partitions: readonly number[];
   readonly settings: TopicSettings;
@@ -91,7 +91,7 @@ export interface Tables {
   /** By partition and id. */
   readonly topicProducers: ReadonlyMap<string, Producer>;
   readonly cursors: ReadonlyMap<string, Cursor>;
-  readonly topics: ReadonlyMap<string, Topic>;
+  readonly topics: ReadonlyMap<string, ModelTopic>;
   readonly partitions: ReadonlyMap<number, typeof NEW_PARTITION>;
   readonly groups: ReadonlyMap<string, Group>;
   readonly access: AccessCheckpoint;
@@ -104,7 +104,7 @@ export class StateModel {
   readonly #producers = new Map<number, Producer>();
   readonly #topicProducers = new Map<string, Producer>();
   readonly #cursors = new Map<string, Cursor>();
-  readonly #topics = new Map<string, Topic>();
+  readonly #topics = new Map<string, ModelTopic>();
   readonly #partitions = new Map<number, typeof NEW_PARTITION>();
   readonly #groups = new Map<string, Group>();
   readonly #transactions = new TransactionModel();

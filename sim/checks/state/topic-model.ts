@@ -12,9 +12,9 @@ import { type Control, type EntryHead, isMarker } from "../../../src/core/entrie
 import type { TopicSettings } from "../../../src/core/entries/topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
-import type { Report } from "../violation.ts";
+import type { ReportViolation } from "../violation.ts";
 import { OffloadModel } from "./offload-model.ts";
-import { type Decision, TransactionModel } from "./transaction-model.ts";
+import { type TransactionDecision, TransactionModel } from "./transaction-model.ts";
 
 /** Some records of a partition. */
 export interface TopicBatch {
@@ -25,7 +25,7 @@ export interface TopicBatch {
   readonly timestamp: number;
   readonly bodyCrc: number;
   /** Undefined outside transactions. A marker counts as a batch that is aborted at once. */
-  readonly transaction?: Readonly<Decision> | undefined;
+  readonly transaction?: Readonly<TransactionDecision> | undefined;
 }
 
 /** A value that holds from an entry on. */
@@ -73,7 +73,7 @@ export interface TopicVersion {
 
 export class TopicModel {
   readonly #committed: CommittedLog;
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   /** The versions of each topic by name in small letters; null: it was deleted. */
   readonly #topics = new Map<string, Since<TopicVersion | null>[]>();
   readonly #partitions = new Map<PartitionId, PartitionModel>();
@@ -86,7 +86,7 @@ export class TopicModel {
   #index = 0;
   #nextId = 1;
 
-  constructor(committed: CommittedLog, report: Report) {
+  constructor(committed: CommittedLog, report: ReportViolation) {
     this.#committed = committed;
     this.#report = report;
   }

@@ -16,7 +16,7 @@ import { demand, STORY } from "../expectations.ts";
 import { bytesOf, PARTITIONS, pointAt, trimOf } from "../log/log-model.ts";
 import { MEMBERS } from "../solo-log.ts";
 import { Copy } from "./copy.ts";
-import { ALL_PARTITIONS, COMPACTED, History } from "./history.ts";
+import { ALL_PARTITIONS, ArchiveHistory, COMPACTED } from "./history.ts";
 
 const MEMBERSHIP = membershipOf(MEMBERS.map((id) => ({ id, address: "" })));
 const GAPLESS = ALL_PARTITIONS.filter((id) => id !== COMPACTED);
@@ -28,15 +28,15 @@ const LARGE_FILES = {
 /** Far more than a repair needs. */
 const REPAIRS_MAX = 100;
 
-export type Situation =
+export type ArchiveSituation =
   "snapshot" | "whole-snapshot" | "resumed" | "repair" | "merge" | "damaged-pack";
 
 export class ArchiveRun {
   readonly #prng: Prng;
-  readonly history = new History();
+  readonly history = new ArchiveHistory();
   readonly copies: readonly [Copy, Copy];
   /** What has happened, so that a test can show what it has covered. */
-  readonly reached = new Set<Situation>();
+  readonly reached = new Set<ArchiveSituation>();
 
   constructor(prng: Prng) {
     this.#prng = prng;

@@ -36,7 +36,7 @@ import { splitJoined } from "../../cluster/requests.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { bytesOf, decodeState, hardStateOf } from "../log/log-model.ts";
 import { SlowLog } from "../log/slow-log.ts";
-import { ALL_PARTITIONS, COMPACTED, type History, valuesIn } from "./history.ts";
+import { ALL_PARTITIONS, type ArchiveHistory, COMPACTED, valuesIn } from "./history.ts";
 
 type Question<Event = LogEvent> = Event extends { readId: number } ? Omit<Event, "readId"> : never;
 
@@ -45,7 +45,7 @@ const COMPRESSIONS: readonly Compression[] = ["producer", "producer", "uncompres
 
 export class Copy {
   readonly host: SlowLog;
-  readonly #history: History;
+  readonly #history: ArchiveHistory;
   readonly #prng: Prng;
   readonly #answers = new Map<number, LogRead<FetchedBatch> | LogBase>();
   #lastId = 0;
@@ -57,7 +57,7 @@ export class Copy {
   /** Each start draws it anew. Null: no packs are written, as below their feature level. */
   packPolicy: CompressionOf | null = null;
 
-  constructor(history: History, prng: Prng) {
+  constructor(history: ArchiveHistory, prng: Prng) {
     this.#history = history;
     this.#prng = prng;
     this.host = new SlowLog(prng, (outputs) => this.#stepped(outputs));

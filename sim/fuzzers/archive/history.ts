@@ -46,7 +46,7 @@ function recast(draft: Draft, id: PartitionId, prng: Prng): Draft {
     : inKafkaFormat(sized, prng.chance(1, 30));
 }
 
-export class History {
+export class ArchiveHistory {
   readonly #model = new LogModel();
   readonly #decisions: Decided[] = [this.#model.decided];
 

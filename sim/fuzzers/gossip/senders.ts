@@ -13,7 +13,7 @@ import { Fleet, type FleetNode, id, seconds } from "./fleet.ts";
 const EXPRESSIONS = ["^web$", "^db$", "b", "^$", "db|^$", "e.", ""];
 const UNREADABLE = "(web";
 
-export interface Asked {
+export interface AskedQuery {
   readonly asker: FleetNode;
   readonly life: number;
   readonly meant: ReadonlySet<string>;
@@ -28,7 +28,7 @@ export class Senders {
   /** By member and start: the delivered events, and how far its list was read. */
   readonly #reported = new Map<string, Set<string>>();
   readonly #read = new Map<FleetNode, number>();
-  readonly #asked = new Map<GossipRequestId, Asked>();
+  readonly #asked = new Map<GossipRequestId, AskedQuery>();
   #events = 0;
 
   constructor(seed: string, size: number, compresses: (nth: number) => boolean = () => false) {
@@ -45,7 +45,7 @@ export class Senders {
     return this.#reported.get(`${node.name}/${node.life}`) ?? new Set();
   }
 
-  get asked(): readonly Asked[] {
+  get asked(): readonly AskedQuery[] {
     return [...this.#asked.values()];
   }
 
@@ -70,7 +70,7 @@ export class Senders {
     });
   }
 
-  ask(asker: FleetNode, filters: readonly QueryFilter[] = this.drawFilters()): Asked {
+  ask(asker: FleetNode, filters: readonly QueryFilter[] = this.drawFilters()): AskedQuery {
     const relayFactor = this.prng.pick([0, 0, 1, 3]);
     const meant = new Set(this.fleet.nodes.filter((node) => isMeant(node, filters)).map(nameOf));
     const none = { acks: [], answers: [], ends: 0 };

@@ -4,10 +4,10 @@ import type { Prng } from "../../../src/core/base/prng.ts";
 import type { Assigned, GroupRequest, Timeouts } from "../../../src/core/groups/group-requests.ts";
 import { demandSame } from "../expectations.ts";
 import {
-  type Asked,
   drawTimeouts,
   faultOf,
   type GroupClients,
+  type GroupQuestion,
   type GroupScene,
 } from "./group-watch.ts";
 
@@ -21,7 +21,7 @@ interface Process {
   topics: readonly string[];
   /** Null: it has to join. */
   told: Assigned | null;
-  last: Asked | null;
+  last: GroupQuestion | null;
 }
 
 export class AssignedClients implements GroupClients {
@@ -66,7 +66,7 @@ export class AssignedClients implements GroupClients {
     });
   }
 
-  sent(asked: Asked): void {
+  sent(asked: GroupQuestion): void {
     const { request } = asked;
     const process = this.#processes.find(({ id }) => id === request.member);
     if (process !== undefined && request.kind !== "leave") process.last = asked;

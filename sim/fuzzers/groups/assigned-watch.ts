@@ -5,21 +5,21 @@ import type { PartitionId } from "../../../src/core/base/ids.ts";
 import type { Generation } from "../../../src/core/entries/groups.ts";
 import type {
   Assigned,
+  GroupHeartbeat,
   GroupRequest,
-  HeartbeatRequest,
   JoinRequest,
   Timeouts,
 } from "../../../src/core/groups/group-requests.ts";
 import { GROUP_OPTIONS } from "../../../src/core/groups/groups.ts";
 import { demand, demandAll, demandSame } from "../expectations.ts";
 import {
-  type Asked,
-  type Cause,
   demandRefusal,
+  type GroupQuestion,
   type GroupScene,
   type GroupWatch,
   idsOf,
   RETRY_MS,
+  type StepCause,
   strangerFault,
 } from "./group-watch.ts";
 import { demandEven } from "./shares.ts";
@@ -38,7 +38,7 @@ interface Member extends Timeouts {
   askedAt: number | null;
   /** The member's last answer from this leader. */
   told: Assigned | null;
-  beat: { readonly asked: Asked<HeartbeatRequest>; readonly until: number } | null;
+  beat: { readonly asked: GroupQuestion<GroupHeartbeat>; readonly until: number } | null;
 }
 
 export class AssignedWatch implements GroupWatch {
@@ -48,7 +48,7 @@ export class AssignedWatch implements GroupWatch {
   #proposed: readonly Member[] = [];
   /** Partitions that were released after the proposal. */
   #released: PartitionId[] = [];
-  #leaving: { readonly asked: Asked; readonly member: Member }[] = [];
+  #leaving: { readonly asked: GroupQuestion; readonly member: Member }[] = [];
   /** When the leader has to look at what has changed; null if it has. */
   #dueAt: number | null = null;
   /** The shares when they were last found even; null if something has disturbed them since. */
@@ -57,7 +57,7 @@ export class AssignedWatch implements GroupWatch {
   #version = -1;
   #formerVersion = -1;
 
-  stepped(scene: GroupScene, cause: Cause, proposed: Generation | null): void {
+  stepped(scene: GroupScene, cause: StepCause, proposed: Generation | null): void {
     const { now, view } = scene;
     if (cause.kind === "lead") this.#restore(scene);
     else if (cause.kind === "request") this.#request(scene, cause.asked);
@@ -132,14 +132,14 @@ export class AssignedWatch implements GroupWatch {
     if (logged.members.length > 0) this.#changed(now);
   }
 
-  #request(scene: GroupScene, asked: Asked): void {
+  #request(scene: GroupScene, asked: GroupQuestion): void {
     const { request } = asked;
     const member = this.#members.get(request.member) ?? this.#namedBy(request);
     if (request.kind === "join") this.#join(scene, asked, request);
     else if (member === undefined)
       demandRefusal(asked, strangerFault(request, this.#members.values()));
     else if (request.kind === "heartbeat")
-      this.#beat(scene, asked as Asked<HeartbeatRequest>, member);
+      this.#beat(scene, asked as GroupQuestion<GroupHeartbeat>, member);
     else {
       this.#remove(scene.now, member, "unknown-member");
       this.#leaving.push({ asked, member });
@@ -151,7 +151,7 @@ export class AssignedWatch implements GroupWatch {
     return [...this.#members.values()].find((each) => each.instance === instance);
   }
 
-  #join(scene: GroupScene, asked: Asked, request: JoinRequest): void {
+  #join(scene: GroupScene, asked: GroupQuestion, request: JoinRequest): void {
     const { now } = scene;
     const known = this.#members.get(request.member);
     const former = known ?? this.#namedBy({ ...request, member: "" });
@@ -167,7 +167,7 @@ export class AssignedWatch implements GroupWatch {
     this.#checkTold(scene, member, asked);
   }
 
-  #beat(scene: GroupScene, asked: Asked<HeartbeatRequest>, member: Member): void {
+  #beat(scene: GroupScene, asked: GroupQuestion<GroupHeartbeat>, member: Member): void {
     const { now, view, logged } = scene;
     const { generation, version, released, waitMs } = asked.request;
     // Its earlier heartbeat is answered first, so what it was told is still true.
@@ -206,7 +206,7 @@ export class AssignedWatch implements GroupWatch {
   }
 
   /** A heartbeat waits until there is news, or its time is over. */
-  #checkBeat(scene: GroupScene, member: Member, { kind }: Cause): void {
+  #checkBeat(scene: GroupScene, member: Member, { kind }: StepCause): void {
     if (member.beat === null) return;
     const { now, logged } = scene;
     const { asked, until } = member.beat;
@@ -230,7 +230,7 @@ export class AssignedWatch implements GroupWatch {
     }
   }
 
-  #checkTold({ now, logged }: GroupScene, member: Member, { answer }: Asked): void {
+  #checkTold({ now, logged }: GroupScene, member: Member, { answer }: GroupQuestion): void {
     const { id, since, partitions, told } = member;
     demand(answer?.kind === "assigned", `${id} gets its assignment`, { answer });
     demandSame(`the answer to ${id}`, answer, { generation: logged.number, since, partitions });

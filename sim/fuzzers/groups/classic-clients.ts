@@ -9,10 +9,10 @@ import type {
 import { assignmentOf, bytesOfText } from "../../clients/classic-member.ts";
 import { demandAll } from "../expectations.ts";
 import {
-  type Asked,
   drawTimeouts,
   faultOf,
   type GroupClients,
+  type GroupQuestion,
   type GroupScene,
 } from "./group-watch.ts";
 
@@ -28,7 +28,7 @@ interface Process {
   /** Null: it has to join. */
   joined: Extract<GroupAnswer, { kind: "joined" }> | null;
   isSynced: boolean;
-  last: Asked | null;
+  last: GroupQuestion | null;
 }
 
 export class ClassicClients implements GroupClients {
@@ -84,7 +84,7 @@ export class ClassicClients implements GroupClients {
     return idle.map((process) => this.#requestOf(process));
   }
 
-  sent(asked: Asked): void {
+  sent(asked: GroupQuestion): void {
     const { request } = asked;
     const process = this.#senders.get(request);
     this.#senders.delete(request);

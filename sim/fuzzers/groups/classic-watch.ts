@@ -15,13 +15,13 @@ import type {
 import { GROUP_OPTIONS } from "../../../src/core/groups/groups.ts";
 import { demand, demandAll, demandSame } from "../expectations.ts";
 import {
-  type Asked,
-  type Cause,
   demandRefusal,
+  type GroupQuestion,
   type GroupScene,
   type GroupWatch,
   idsOf,
   RETRY_MS,
+  type StepCause,
   strangerFault,
 } from "./group-watch.ts";
 
@@ -33,8 +33,8 @@ interface Member extends Timeouts {
   protocols: readonly ProtocolOffer[];
   heardAt: number;
   assignment: FrozenBytes | null;
-  join: Asked | null;
-  sync: Asked | null;
+  join: GroupQuestion | null;
+  sync: GroupQuestion | null;
 }
 
 export class ClassicWatch implements GroupWatch {
@@ -56,7 +56,7 @@ export class ClassicWatch implements GroupWatch {
   /** The last such proposal. */
   #beginning: Generation | null = null;
 
-  stepped(scene: GroupScene, cause: Cause, proposed: Generation | null): void {
+  stepped(scene: GroupScene, cause: StepCause, proposed: Generation | null): void {
     const { now, view, logged } = scene;
     const state = view?.state ?? "stable";
     this.#isDisturbed = false;
@@ -128,7 +128,7 @@ export class ClassicWatch implements GroupWatch {
     this.#endsAt = now + (this.#isFirst ? GROUP_OPTIONS.firstJoinDelay / 1000 : this.#longestMs);
   }
 
-  #request(scene: GroupScene, asked: Asked): void {
+  #request(scene: GroupScene, asked: GroupQuestion): void {
     const { request } = asked;
     const { now, logged } = scene;
     const member = this.#members.get(request.member);
@@ -153,7 +153,7 @@ export class ClassicWatch implements GroupWatch {
     );
   }
 
-  #leave(asked: Asked): void {
+  #leave(asked: GroupQuestion): void {
     const { request } = asked;
     const member = request.member === "" ? this.#named(request) : this.#members.get(request.member);
     if (member !== undefined) this.#remove(member);
@@ -171,7 +171,7 @@ export class ClassicWatch implements GroupWatch {
     return isKnown ? null : strangerFault(request, others);
   }
 
-  #join({ now, logged }: GroupScene, asked: Asked, request: ClassicJoinRequest): void {
+  #join({ now, logged }: GroupScene, asked: GroupQuestion, request: ClassicJoinRequest): void {
     const { member: id, newMember, protocols } = request;
     const code = this.#whyRefused(request);
     if (code !== null) {
@@ -219,7 +219,7 @@ export class ClassicWatch implements GroupWatch {
 
   #sync(
     logged: Generation,
-    asked: Asked,
+    asked: GroupQuestion,
     member: Member,
     given: ReadonlyMap<string, FrozenBytes>,
   ): void {
@@ -233,7 +233,7 @@ export class ClassicWatch implements GroupWatch {
     }
   }
 
-  #cancelled(now: number, asked: Asked): void {
+  #cancelled(now: number, asked: GroupQuestion): void {
     for (const member of this.#members.values()) {
       if (member.sync === asked) Object.assign(member, { sync: null, heardAt: now });
       if (member.join === asked) Object.assign(member, { join: null, heardAt: now });

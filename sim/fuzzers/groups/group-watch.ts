@@ -15,7 +15,7 @@ import { demandSame } from "../expectations.ts";
 export const RETRY_MS = 500;
 
 /** A request. It has no answer while it waits. */
-export interface Asked<Request extends GroupRequest = GroupRequest> {
+export interface GroupQuestion<Request extends GroupRequest = GroupRequest> {
   readonly request: Request;
   answer: GroupAnswer | null;
   isCancelled: boolean;
@@ -33,15 +33,15 @@ export interface GroupScene {
 }
 
 /** What has made the leader take a step. */
-export type Cause =
-  | { readonly kind: "request" | "cancelled"; readonly asked: Asked }
+export type StepCause =
+  | { readonly kind: "request" | "cancelled"; readonly asked: GroupQuestion }
   | { readonly kind: "commit"; readonly member: string; readonly isAccepted: boolean }
   | { readonly kind: "begun" | "not-begun" | "lead" | "topics" | "time" };
 
 /** Follows one group by its requests and answers, and checks the leader after each step. */
 export interface GroupWatch {
   /** `proposed` is a generation that this step has proposed. */
-  stepped(scene: GroupScene, cause: Cause, proposed: Generation | null): void;
+  stepped(scene: GroupScene, cause: StepCause, proposed: Generation | null): void;
 }
 
 /** The processes that use one group. */
@@ -51,7 +51,7 @@ export interface GroupClients {
   /** The members that do not wait do what a correct client does next. */
   nextRequests(): GroupRequest[];
   /** The request that was drawn last, or one of those, was sent. */
-  sent(asked: Asked): void;
+  sent(asked: GroupQuestion): void;
   /** Checks that all are members, and have their share. */
   checkSettled(scene: GroupScene): void;
 }
@@ -63,11 +63,11 @@ export function drawTimeouts(prng: Prng): Timeouts {
   };
 }
 
-export function faultOf({ answer }: Asked): string | null {
+export function faultOf({ answer }: GroupQuestion): string | null {
   return answer?.kind === "refused" ? answer.fault.code : null;
 }
 
-export function demandRefusal({ request, answer }: Asked, code: string): void {
+export function demandRefusal({ request, answer }: GroupQuestion, code: string): void {
   demandSame(`the answer to "${request.kind}"`, answer, { kind: "refused", fault: { code } });
 }
 

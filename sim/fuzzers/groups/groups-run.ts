@@ -19,13 +19,13 @@ import { AssignedWatch } from "./assigned-watch.ts";
 import { ClassicClients } from "./classic-clients.ts";
 import { ClassicWatch } from "./classic-watch.ts";
 import {
-  type Asked,
-  type Cause,
   demandRefusal,
   faultOf,
   type GroupClients,
+  type GroupQuestion,
   type GroupScene,
   type GroupWatch,
+  type StepCause,
 } from "./group-watch.ts";
 import { checkAssignment } from "./shares.ts";
 
@@ -47,7 +47,7 @@ export class GroupsRun {
   readonly #machine: Groups;
   readonly #groups: readonly Group[];
   readonly #topics = new Map<string, PartitionId[]>();
-  readonly #open = new Map<RequestId, Asked>();
+  readonly #open = new Map<RequestId, GroupQuestion>();
   #now = 0;
   #term = 0;
   /** For requests and partitions. */
@@ -137,8 +137,8 @@ export class GroupsRun {
   }
 
   /** Each idle member sends its next request, and all proposals are committed. */
-  #round(): Asked[] {
-    const sent: Asked[] = [];
+  #round(): GroupQuestion[] {
+    const sent: GroupQuestion[] = [];
     for (const group of this.#groups) {
       for (const request of group.clients.nextRequests()) {
         const asked = this.#ask(group, request);
@@ -161,7 +161,7 @@ export class GroupsRun {
   }
 
   /** Steps the machine, and shows the result to the watchers of `groups`. */
-  #perform(event: GroupEvent | null, groups: readonly Group[], cause: Cause): void {
+  #perform(event: GroupEvent | null, groups: readonly Group[], cause: StepCause): void {
     if (event !== null) this.#machine.step(this.#instant, event);
     const { answers = [], changes = [] } = this.#machine.takeOutput() ?? {};
     this.#machine.checkBounds();
@@ -179,8 +179,8 @@ export class GroupsRun {
   }
 
   /** Without a group, the request must have no effect. */
-  #ask(group: Group | null, request: GroupRequest): Asked {
-    const asked: Asked = { request, answer: null, isCancelled: false };
+  #ask(group: Group | null, request: GroupRequest): GroupQuestion {
+    const asked: GroupQuestion = { request, answer: null, isCancelled: false };
     const id = this.#nextId++ as RequestId;
     this.#open.set(id, asked);
     const groups = group === null ? [] : [group];

@@ -5,7 +5,7 @@ import type { Prng } from "../../../src/core/base/prng.ts";
 import { assignPartitions } from "../../../src/core/groups/assignment.ts";
 import { demand, demandSame } from "../expectations.ts";
 
-export interface Share {
+export interface MemberShare {
   readonly id: string;
   readonly topics: readonly string[];
   readonly partitions: readonly PartitionId[];
@@ -17,18 +17,18 @@ type PartitionsOf = (topic: string) => readonly PartitionId[];
  * Each wanted partition has one owner that wants it. Each topic is divided evenly, and no chain of
  * moves that keeps it so would make the totals more even.
  */
-export function demandEven(shares: readonly Share[], partitionsOf: PartitionsOf): void {
+export function demandEven(shares: readonly MemberShare[], partitionsOf: PartitionsOf): void {
   const wantedBy = new Map(
     shares.map((each) => [each, new Set(each.topics.flatMap(partitionsOf))]),
   );
-  const wants = (share: Share) => (id: PartitionId) => wantedBy.get(share)?.has(id) === true;
+  const wants = (share: MemberShare) => (id: PartitionId) => wantedBy.get(share)?.has(id) === true;
   const wanted = new Set([...wantedBy.values()].flatMap((ids) => [...ids]));
   const owned = shares.flatMap(({ partitions }) => partitions);
   demandSame("owned partitions", owned.sort(), [...wanted].sort());
-  const countOf = ({ partitions }: Share, topic: string) =>
+  const countOf = ({ partitions }: MemberShare, topic: string) =>
     partitionsOf(topic).filter((id) => partitions.includes(id)).length;
   /** The largest difference in a topic that both want. */
-  const leadOf = (from: Share, to: Share) =>
+  const leadOf = (from: MemberShare, to: MemberShare) =>
     Math.max(0, ...to.topics.map((topic) => countOf(from, topic) - countOf(to, topic)));
   for (const rich of shares) {
     demand(

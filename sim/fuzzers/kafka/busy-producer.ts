@@ -11,8 +11,8 @@ import {
 } from "../../programs/kafka/kafka-socket.ts";
 import { sleep } from "../../programs/program-host.ts";
 import { demand } from "../expectations.ts";
-import { type Clients, TIMEOUT_MS } from "./clients.ts";
-import type { PartitionModel, SentBatch, SentRecord } from "./partition-model.ts";
+import { type FuzzedClients, TIMEOUT_MS } from "./clients.ts";
+import type { KafkaPartitionModel, ProducedBatch, SentRecord } from "./partition-model.ts";
 import { drawContents, encodeBatch } from "./records.ts";
 
 /** Kafka's sequences wrap to 0 here. */
@@ -35,24 +35,24 @@ interface Numbered {
 }
 
 interface Batch extends Numbered {
-  readonly sent: SentBatch;
+  readonly sent: ProducedBatch;
   /** The life of the node in which it was sent first. */
   readonly life: number;
 }
 
 export class BusyProducer {
-  readonly #clients: Clients;
-  readonly #partition: PartitionModel;
+  readonly #clients: FuzzedClients;
+  readonly #partition: KafkaPartitionModel;
   readonly #everyMs: number;
   /** Sent and not acknowledged, in order. */
   #pending: Batch[] = [];
   #acknowledged: Batch | null = null;
-  #last: SentBatch | null = null;
+  #last: ProducedBatch | null = null;
   #next: Numbered = { producerId: -1, sequence: 0 };
   /** The producer takes a new id after so many more batches. */
   #batchesLeft = 0;
 
-  constructor(clients: Clients, partition: PartitionModel, everyMs: number) {
+  constructor(clients: FuzzedClients, partition: KafkaPartitionModel, everyMs: number) {
     this.#clients = clients;
     this.#partition = partition;
     this.#everyMs = everyMs;

@@ -2,21 +2,21 @@
 
 import type { Prng } from "../../../src/core/base/prng.ts";
 import type { KafkaSocket } from "../../programs/kafka/kafka-socket.ts";
-import { type Environment, sleep } from "../../programs/program-host.ts";
+import { type ProgramEnvironment, sleep } from "../../programs/program-host.ts";
 import { report } from "../../programs/schedule.ts";
 import { BrokenPromise, factsOfFailure } from "../expectations.ts";
-import type { Situation } from "./situations.ts";
+import type { KafkaSituation } from "./situations.ts";
 
 export const TIMEOUT_MS = 1000;
 /** Short, so that requests also reach a node that is still opening its log. */
 const REDIAL_MS = 5;
 
-export class Clients {
+export class FuzzedClients {
   readonly prng: Prng;
-  readonly reached: Set<Situation>;
-  readonly #environment: Environment;
+  readonly reached: Set<KafkaSituation>;
+  readonly #environment: ProgramEnvironment;
 
-  constructor(environment: Environment, reached: Set<Situation>) {
+  constructor(environment: ProgramEnvironment, reached: Set<KafkaSituation>) {
     this.#environment = environment;
     this.prng = environment.prng;
     this.reached = reached;

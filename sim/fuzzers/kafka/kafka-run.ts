@@ -10,13 +10,13 @@ import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import { ANY_VERSION, since } from "../../programs/kafka/kafka-socket.ts";
-import { type Environment, sleep } from "../../programs/program-host.ts";
+import { type ProgramEnvironment, sleep } from "../../programs/program-host.ts";
 import { demand } from "../expectations.ts";
 import { BusyProducer } from "./busy-producer.ts";
-import { Clients, TIMEOUT_MS } from "./clients.ts";
-import { PartitionModel } from "./partition-model.ts";
-import { PartitionReader } from "./partition-reader.ts";
-import type { Situation } from "./situations.ts";
+import { FuzzedClients, TIMEOUT_MS } from "./clients.ts";
+import { KafkaPartitionModel } from "./partition-model.ts";
+import { FuzzedReader } from "./partition-reader.ts";
+import type { KafkaSituation } from "./situations.ts";
 
 /** The mean pause between two reads of a partition. */
 const READ_EVERY_MS = 60;
@@ -25,24 +25,24 @@ const COMPACTED_WITHIN_MS = 30_000;
 const METADATA_WITH_IDS = since(10);
 
 export class KafkaRun {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-fuzzer">;
-  readonly #clients: Clients;
-  readonly #compacted: PartitionModel;
-  readonly #trimmed: PartitionModel;
+  readonly #clients: FuzzedClients;
+  readonly #compacted: KafkaPartitionModel;
+  readonly #trimmed: KafkaPartitionModel;
   #isOver = false;
 
   /** The run adds its situations to `reached`. */
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"kafka-fuzzer">,
-    reached: Set<Situation> = new Set(),
+    reached: Set<KafkaSituation> = new Set(),
   ) {
     this.#environment = environment;
     this.#planned = planned;
-    this.#clients = new Clients(environment, reached);
-    this.#compacted = new PartitionModel("compacted", 0, planned.tombstoneMs);
-    this.#trimmed = new PartitionModel("trimmed", 1, null);
+    this.#clients = new FuzzedClients(environment, reached);
+    this.#compacted = new KafkaPartitionModel("compacted", 0, planned.tombstoneMs);
+    this.#trimmed = new KafkaPartitionModel("trimmed", 1, null);
   }
 
   async run(): Promise<void> {
@@ -67,9 +67,9 @@ export class KafkaRun {
   }
 
   /** Creates the partition, writes and reads it until the run is over, and then checks all of it. */
-  async #use(model: PartitionModel, producerCount: number): Promise<void> {
+  async #use(model: KafkaPartitionModel, producerCount: number): Promise<void> {
     const clients = this.#clients;
-    const reader = new PartitionReader(clients, model, await this.#create(model));
+    const reader = new FuzzedReader(clients, model, await this.#create(model));
     const producers = Array.from({ length: producerCount }, () =>
       new BusyProducer(clients, model, this.#planned.everyMs).run(() => this.#isOver),
     );
@@ -78,7 +78,7 @@ export class KafkaRun {
       clients.reached.add(value === null ? "a tombstone is gone" : "a replaced record is gone");
   }
 
-  async #keepReading(model: PartitionModel, reader: PartitionReader): Promise<void> {
+  async #keepReading(model: KafkaPartitionModel, reader: FuzzedReader): Promise<void> {
     const { prng } = this.#clients;
     for (let end = 0; !this.#isOver; await sleep(prng.below(2 * READ_EVERY_MS))) {
       end = await reader.scan(prng.pick([0, prng.below(end + 1), end]));
@@ -88,7 +88,7 @@ export class KafkaRun {
   }
 
   /** Returns the topic's id. */
-  #create({ topic: name, index, tombstoneMs }: PartitionModel): Promise<string> {
+  #create({ topic: name, index, tombstoneMs }: KafkaPartitionModel): Promise<string> {
     const compaction = [
       { name: "cleanup.policy", value: "compact" },
       { name: "delete.retention.ms", value: `${tombstoneMs}` },

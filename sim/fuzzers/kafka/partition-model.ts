@@ -12,11 +12,11 @@ export interface SentRecord {
   readonly value: string | null;
 }
 
-export interface SentBatch {
+export interface ProducedBatch {
   readonly records: readonly SentRecord[];
   readonly sentAtMs: number;
   /** The batch that its producer has sent before. */
-  readonly previous: SentBatch | null;
+  readonly previous: ProducedBatch | null;
   /** Null until a client learns it. */
   offset: number | null;
 }
@@ -27,7 +27,7 @@ interface Absence {
   readonly endOffset: number;
 }
 
-export class PartitionModel {
+export class KafkaPartitionModel {
   readonly topic: string;
   readonly index: number;
   /** Null if the topic is not compacted. */
@@ -39,7 +39,7 @@ export class PartitionModel {
   /** The highest trim that was asked for. */
   askedStart = 0;
   /** By the id of each record. */
-  readonly #batches: SentBatch[] = [];
+  readonly #batches: ProducedBatch[] = [];
   /** These three are by offset. */
   readonly #records: (SentRecord | undefined)[] = [];
   readonly #lastReadAtMs: (number | undefined)[] = [];
@@ -58,16 +58,16 @@ export class PartitionModel {
   /** Gives the records their ids. A batch that the model has not made must never be stored. */
   newBatch(
     contents: readonly Omit<SentRecord, "id">[],
-    previous: SentBatch | null,
+    previous: ProducedBatch | null,
     sentAtMs: number,
-  ): SentBatch {
+  ): ProducedBatch {
     const records = contents.map((content, nth) => ({ ...content, id: this.sentCount + nth }));
     const batch = { records, sentAtMs, previous, offset: null };
     this.#batches.push(...records.map(() => batch));
     return batch;
   }
 
-  stored(batch: SentBatch, offset: number): void {
+  stored(batch: ProducedBatch, offset: number): void {
     this.#demand((batch.offset ?? offset) === offset, "a batch has one offset", {
       before: batch.offset,
       offset,

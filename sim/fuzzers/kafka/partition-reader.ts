@@ -7,8 +7,8 @@ import { EMPTY_BYTES } from "../../../src/core/base/encoding/bytes.ts";
 import { batchesIn, EARLIEST, LATEST, offsetAt } from "../../programs/kafka/kafka-reader.ts";
 import { ANY_VERSION, type KafkaSocket } from "../../programs/kafka/kafka-socket.ts";
 import { demand } from "../expectations.ts";
-import { type Clients, TIMEOUT_MS } from "./clients.ts";
-import type { PartitionModel } from "./partition-model.ts";
+import { type FuzzedClients, TIMEOUT_MS } from "./clients.ts";
+import type { KafkaPartitionModel } from "./partition-model.ts";
 import { decodeRecord } from "./records.ts";
 
 const RETRIED: readonly number[] = [ERROR.notLeaderOrFollower, ERROR.kafkaStorageError];
@@ -18,12 +18,12 @@ interface Bounds {
   readonly end: number;
 }
 
-export class PartitionReader {
-  readonly #clients: Clients;
-  readonly #partition: PartitionModel;
+export class FuzzedReader {
+  readonly #clients: FuzzedClients;
+  readonly #partition: KafkaPartitionModel;
   readonly #topicId: string;
 
-  constructor(clients: Clients, partition: PartitionModel, topicId: string) {
+  constructor(clients: FuzzedClients, partition: KafkaPartitionModel, topicId: string) {
     this.#clients = clients;
     this.#partition = partition;
     this.#topicId = topicId;

@@ -14,4 +14,4 @@ export const SITUATIONS = [
   "a partition is trimmed",
 ] as const;
 
-export type Situation = (typeof SITUATIONS)[number];
+export type KafkaSituation = (typeof SITUATIONS)[number];

@@ -12,7 +12,7 @@ import { demand, demandSame } from "../expectations.ts";
 import type { LogDamage } from "./log-damage.ts";
 import type { LogFaults } from "./log-faults.ts";
 import { isTrimmedBy, type LogModel, PARTITIONS, pointAt } from "./log-model.ts";
-import type { LogReads } from "./log-reads.ts";
+import type { FuzzedReads } from "./log-reads.ts";
 import type { SlowLog } from "./slow-log.ts";
 
 /** Far more requests than a refill needs. */
@@ -178,7 +178,7 @@ export class LogPeer {
   }
 
   /** Reads each segment and each partition, which also makes the log rebuild wrong caches. */
-  readAll(reads: LogReads): void {
+  readAll(reads: FuzzedReads): void {
     const host = this.#host;
     const { start } = host.log;
     for (const { baseIndex, corruptCount } of host.log.memory()?.segments ?? []) {

@@ -42,7 +42,7 @@ interface OpenRead {
   readonly openCount: number;
 }
 
-export class LogReads {
+export class FuzzedReads {
   readonly #model: LogModel;
   readonly #open = new Map<number, OpenRead>();
   #version: Version;

@@ -30,7 +30,7 @@ import {
   trimOf,
 } from "./log-model.ts";
 import { LogPeer } from "./log-peer.ts";
-import { LogReads } from "./log-reads.ts";
+import { FuzzedReads } from "./log-reads.ts";
 import { LogSearches } from "./log-searches.ts";
 import { LogWrites } from "./log-writes.ts";
 import { RESERVE_BYTES, SlowLog } from "./slow-log.ts";
@@ -71,7 +71,7 @@ export class LogRun {
   readonly #faults: LogFaults | null;
   readonly #peer: LogPeer;
   #writes = new LogWrites([], 0 as Term);
-  #reads = new LogReads(this.#model, LOG_START);
+  #reads = new FuzzedReads(this.#model, LOG_START);
   #searches = new LogSearches(this.#model);
   #isOpen = false;
   /** Whether the log is poisoned, or has refused its directory. */
@@ -486,7 +486,7 @@ export class LogRun {
     if (isUndone) model.decided = this.#beforeInstall;
     model.term++;
     this.#writes = new LogWrites(model.entries, opened.hardState.term);
-    this.#reads = new LogReads(model, opened.missing === null ? opened.base : LOG_START);
+    this.#reads = new FuzzedReads(model, opened.missing === null ? opened.base : LOG_START);
     this.#searches = new LogSearches(model);
     [this.#isOpen, this.#pinnedFrom] = [true, null];
     // The leader continues a transfer, unless the log may have lost entries that it counts on.

@@ -7,7 +7,7 @@ import type { Founding } from "../../../src/core/entries/founding.ts";
 import type { Links } from "../../../src/core/node/links/links.ts";
 import type { Dial, MemberAddress } from "../../../src/core/node/protocol.ts";
 
-export interface Process {
+export interface WiredProcess {
   readonly name: NodeId;
   readonly member: MemberId;
   readonly start: number;
@@ -25,7 +25,7 @@ export interface Process {
 }
 
 export interface End {
-  readonly process: Process;
+  readonly process: WiredProcess;
   readonly link: LinkId;
   readonly dial: Dial;
   readonly isDialed: boolean;
@@ -44,12 +44,12 @@ export class LinksWire {
   readonly #halfOpen: End[] = [];
   #lastLink = 1;
 
-  endOf(process: Process, link: LinkId | undefined): End | undefined {
+  endOf(process: WiredProcess, link: LinkId | undefined): End | undefined {
     return this.ends.find((end) => end.process === process && end.link === link);
   }
 
   /** Performs the output of a process. Of two processes with one name, the first one listens. */
-  flush(process: Process, running: readonly Process[]): void {
+  flush(process: WiredProcess, running: readonly WiredProcess[]): void {
     const { dials = [], sends = [], closes = [] } = process.links.takeOutput() ?? {};
     for (const dial of dials) {
       this.dials.push(`${process.start} to ${dial.peer} at ${dial.address} for ${dial.lane}`);
@@ -78,7 +78,7 @@ export class LinksWire {
   }
 
   /** A process ends. If its host fails, its peers learn that only when the network heals. */
-  remove(process: Process, hasHostFailed: boolean): void {
+  remove(process: WiredProcess, hasHostFailed: boolean): void {
     const own = this.ends.filter((end) => end.process === process);
     this.ends = this.ends.filter((end) => end.process !== process);
     this.#halfOpen.push(...own);
@@ -89,7 +89,7 @@ export class LinksWire {
     for (const end of this.#halfOpen.splice(0)) this.close(end);
   }
 
-  #add(process: Process, link: LinkId, dial: Dial, other: End | null): End {
+  #add(process: WiredProcess, link: LinkId, dial: Dial, other: End | null): End {
     const isDialed = other === null;
     const end: End = { process, link, dial, isDialed, other, inbox: ["opened"], hasCarried: false };
     this.ends.push(end);

@@ -14,7 +14,7 @@ import {
 import type { ObjectSource } from "../../../src/core/offload/object-reads.ts";
 import { demand, demandAll, demandSame } from "../expectations.ts";
 import type { SoloLog } from "../solo-log.ts";
-import { type Offloaded, type OffloadedTopic, TOPIC } from "./offloaded-topic.ts";
+import { type FuzzedOffloadTopic, type Offloaded, TOPIC } from "./offloaded-topic.ts";
 import type { SlowStore } from "./slow-store.ts";
 
 type Wish = Pick<BlockQuery, "from" | "logTime" | "recordTime" | "demand">;
@@ -27,7 +27,7 @@ export class ObjectReaders {
   readonly #prng: Prng;
   readonly #log: SoloLog;
   readonly #store: SlowStore;
-  readonly #topic: OffloadedTopic;
+  readonly #topic: FuzzedOffloadTopic;
   readonly #reader: ObjectReader;
   readonly #cacheBytes: number;
   /** What each partition's reader wants next. */
@@ -39,7 +39,7 @@ export class ObjectReaders {
   /** Whether the store has been well for so long that no read may fail. */
   isWell = false;
 
-  constructor(prng: Prng, log: SoloLog, store: SlowStore, topic: OffloadedTopic) {
+  constructor(prng: Prng, log: SoloLog, store: SlowStore, topic: FuzzedOffloadTopic) {
     this.#prng = prng;
     this.#log = log;
     this.#store = store;

@@ -19,7 +19,7 @@ import { demand } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { drawWeighted } from "../weights.ts";
 import { ObjectReaders } from "./object-readers.ts";
-import { OffloadedTopic } from "./offloaded-topic.ts";
+import { FuzzedOffloadTopic } from "./offloaded-topic.ts";
 import { SlowStore } from "./slow-store.ts";
 
 const WRITER = "writer";
@@ -46,7 +46,7 @@ export class OffloadRun {
   readonly #prng: Prng;
   readonly #log = new SoloLog();
   readonly #store: SlowStore;
-  readonly #topic: OffloadedTopic;
+  readonly #topic: FuzzedOffloadTopic;
   readonly #readers: ObjectReaders;
   readonly #sweep: ObjectSweep;
   readonly #jobs: readonly OffloadJob[];
@@ -68,7 +68,7 @@ export class OffloadRun {
     const changes = { "offload-keep-ms": this.#keepMs };
     log.append(controlDraft({ kind: "settings", changes }, log.time));
     this.#store = new SlowStore(prng, log, (name) => this.#checkDeletion(name));
-    this.#topic = new OffloadedTopic(prng, log, this.#store, this.#retentionMs);
+    this.#topic = new FuzzedOffloadTopic(prng, log, this.#store, this.#retentionMs);
     this.#readers = new ObjectReaders(prng, log, this.#store, this.#topic);
     const context = this.#makeContext();
     const steps = new OffloadSteps(context);

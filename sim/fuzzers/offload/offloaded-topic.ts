@@ -24,7 +24,7 @@ export interface Offloaded {
   readonly aborted: AbortedRange | null;
 }
 
-export class OffloadedTopic {
+export class FuzzedOffloadTopic {
   readonly id: number;
   readonly partitions: readonly PartitionId[];
   readonly blockBytes: number;

@@ -70,7 +70,7 @@ export class ClusterNode {
   }
 }
 
-export class Cluster {
+export class RaftCluster {
   readonly nodes: ClusterNode[] = [];
   mail: Mail[] = [];
   /** All messages ever sent, without checkpoints. They may be delivered again terms later. */

@@ -4,7 +4,7 @@
 import type { Prng } from "../../../src/core/base/prng.ts";
 import type { RaftOptions } from "../../../src/core/raft/protocol.ts";
 import { LoneFollower } from "./lone/lone-follower.ts";
-import { play, type Setting } from "./plans.ts";
+import { play, type RaftSetting } from "./plans.ts";
 import { ms } from "./samples.ts";
 import { WatchedRaft } from "./watched-raft.ts";
 
@@ -34,7 +34,7 @@ export class ConsensusRun {
   end(): void {}
 }
 
-function drawSetting(prng: Prng): Setting {
+function drawSetting(prng: Prng): RaftSetting {
   const joiners = prng.pick([0, 0, 1, 2, 2]);
   const voters = prng.pick(joiners > 0 ? [1, 2, 3, 3, 3, 3] : [2, 3, 3, 3, 4, 5]);
   return {

@@ -3,13 +3,13 @@
 
 import type { Instant } from "../../../src/core/base/ids.ts";
 import { pointAfter } from "../../../src/core/entries/entry.ts";
-import type { Cluster, ClusterNode } from "./cluster.ts";
+import type { ClusterNode, RaftCluster } from "./cluster.ts";
 import { ms } from "./samples.ts";
 
 const KINDS = 20;
 
 /** The low part of `choice` is the kind of event, the high part is its subject. */
-export function hostMove(cluster: Cluster, choice: number): void {
+export function hostMove(cluster: RaftCluster, choice: number): void {
   const { nodes } = cluster;
   const kind = choice % KINDS;
   const pick = Math.floor(choice / KINDS);
@@ -34,7 +34,7 @@ export function hostMove(cluster: Cluster, choice: number): void {
 }
 
 /** All disks have room again, and no entry is corrupt. */
-export function endHostFaults(cluster: Cluster): void {
+export function endHostFaults(cluster: RaftCluster): void {
   for (const node of cluster.nodes) {
     cluster.thaw(node);
     cluster.fill(node, false);
@@ -43,7 +43,7 @@ export function endHostFaults(cluster: Cluster): void {
 }
 
 /** Terms and votes become durable before the entries that wait with them, as on a full disk. */
-export function storeHardState(cluster: Cluster, node: ClusterNode): void {
+export function storeHardState(cluster: RaftCluster, node: ClusterNode): void {
   const { disk } = node;
   const last = disk.pending.at(-1);
   if (last === undefined) return;
@@ -58,13 +58,13 @@ export function storeHardState(cluster: Cluster, node: ClusterNode): void {
 }
 
 /** Events also happen between deadlines, and a deadline event may come early. */
-function passLittleTime(cluster: Cluster, leader: ClusterNode, spanMs: number): void {
+function passLittleTime(cluster: RaftCluster, leader: ClusterNode, spanMs: number): void {
   cluster.now = (cluster.now + ms(spanMs)) as Instant;
   cluster.step(leader, { kind: spanMs % 2 ? "beat" : "deadline" });
 }
 
 /** The host fetches some of the entries before the start of its log again. */
-function refill(cluster: Cluster, node: ClusterNode, detail: number): void {
+function refill(cluster: RaftCluster, node: ClusterNode, detail: number): void {
   cluster.take(node);
   const { disk, cached } = node;
   const { index } = cached.start;
@@ -84,7 +84,12 @@ function refill(cluster: Cluster, node: ClusterNode, detail: number): void {
 }
 
 /** A leader is cut off and appends entries that the others will probably replace. */
-function isolate(cluster: Cluster, leader: ClusterNode, other: ClusterNode, detail: number): void {
+function isolate(
+  cluster: RaftCluster,
+  leader: ClusterNode,
+  other: ClusterNode,
+  detail: number,
+): void {
   cluster.cut([]);
   stayCalm(cluster, 4);
   cluster.cut([leader.name]);
@@ -102,7 +107,7 @@ function isolate(cluster: Cluster, leader: ClusterNode, other: ClusterNode, deta
 }
 
 /** Reads arrive while the confirmation of earlier ones is under way, or lost. */
-function readInTurns(cluster: Cluster, node: ClusterNode, turns: number): void {
+function readInTurns(cluster: RaftCluster, node: ClusterNode, turns: number): void {
   for (let left = turns; left > 0; left--) {
     cluster.read(node, true);
     if (left === 3) cluster.lose(cluster.mail.length - 1);
@@ -111,7 +116,7 @@ function readInTurns(cluster: Cluster, node: ClusterNode, turns: number): void {
 }
 
 /** No new fault begins for some turns. */
-export function stayCalm(cluster: Cluster, turns: number): void {
+export function stayCalm(cluster: RaftCluster, turns: number): void {
   for (let left = turns; left > 0; left--) {
     for (const node of cluster.nodes) {
       cluster.take(node);

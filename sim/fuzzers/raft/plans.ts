@@ -9,7 +9,7 @@ import type { RaftOptions } from "../../../src/core/raft/protocol.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
 import { BrokenPromise } from "../expectations.ts";
 import { badMessage } from "./bad-messages.ts";
-import { Cluster, type ClusterNode } from "./cluster.ts";
+import { type ClusterNode, RaftCluster } from "./cluster.ts";
 import { endHostFaults, hostMove, stayCalm } from "./host-moves.ts";
 import { isQuorum } from "./oracle.ts";
 import { memberOf } from "./samples.ts";
@@ -17,7 +17,7 @@ import { memberOf } from "./samples.ts";
 /** Small limits, so that pipelines fill and appends are split. */
 const SMALL: Partial<RaftOptions> = { appendsInFlightMax: 2, appendBytesMax: 400 };
 
-export interface Setting {
+export interface RaftSetting {
   readonly voters: number;
   readonly learners?: number;
   /** Empty nodes that can be added to the cluster. With them, logs are also trimmed. */
@@ -37,14 +37,14 @@ export interface Setting {
   readonly options?: Partial<RaftOptions>;
 }
 
-export type Seen = Cluster["seen"] & { leaders: number; committed: number };
+export type RaftRunCounts = RaftCluster["seen"] & { leaders: number; committed: number };
 
 /** Runs a plan, ends all faults, and returns what happened. Throws if a check fails. */
 export function play(
-  setting: Setting,
+  setting: RaftSetting,
   moves: readonly number[],
   machine: typeof Raft = Raft,
-): Seen {
+): RaftRunCounts {
   const cluster = begin(setting, machine);
   make(cluster, setting, moves);
   const before = cluster.committed.length;
@@ -66,21 +66,21 @@ export function play(
 }
 
 /** Every event and decision of a plan, one line each. */
-export function storyOf(setting: Setting, moves: readonly number[]): string {
+export function storyOf(setting: RaftSetting, moves: readonly number[]): string {
   const cluster = begin(setting, Raft);
   cluster.story = [];
   make(cluster, setting, moves);
   return cluster.story.join("\n");
 }
 
-function begin(setting: Setting, machine: typeof Raft): Cluster {
+function begin(setting: RaftSetting, machine: typeof Raft): RaftCluster {
   const { voters, learners = 0, joiners = 0, options } = setting;
-  return new Cluster(voters, learners, { ...SMALL, ...options }, joiners, machine);
+  return new RaftCluster(voters, learners, { ...SMALL, ...options }, joiners, machine);
 }
 
 function make(
-  cluster: Cluster,
-  { joiners = 0, badInput, hungDisks, losses, repeats, pauses, hostEvents }: Setting,
+  cluster: RaftCluster,
+  { joiners = 0, badInput, hungDisks, losses, repeats, pauses, hostEvents }: RaftSetting,
   moves: readonly number[],
 ): void {
   // If members change, the multiples of 13 are membership changes.
@@ -104,15 +104,15 @@ export function planOf(seed: number): number[] {
 }
 
 /** The sums over all runs. */
-export function addUp(all: readonly Seen[]): Seen {
-  const sum = { ...(all[0] as Seen) };
+export function addUp(all: readonly RaftRunCounts[]): RaftRunCounts {
+  const sum = { ...(all[0] as RaftRunCounts) };
   for (const seen of all.slice(1)) {
-    for (const key of Object.keys(sum) as (keyof Seen)[]) sum[key] += seen[key];
+    for (const key of Object.keys(sum) as (keyof RaftRunCounts)[]) sum[key] += seen[key];
   }
   return sum;
 }
 
-function settle(cluster: Cluster, isReady = (): boolean => true): void {
+function settle(cluster: RaftCluster, isReady = (): boolean => true): void {
   if (cluster.settle(() => cluster.hasConverged() && isReady())) return;
   throw new BrokenPromise(
     `a healed cluster gets one leader and equal logs, and answers every request\n${cluster.describe()}`,
@@ -120,7 +120,7 @@ function settle(cluster: Cluster, isReady = (): boolean => true): void {
 }
 
 /** While all disks are full, a leader stays: it must accept the trim that makes room. */
-function fillDisks(cluster: Cluster): void {
+function fillDisks(cluster: RaftCluster): void {
   const { nodes } = cluster;
   for (const node of nodes) cluster.fill(node, true);
   const leader = cluster.leader();
@@ -133,7 +133,7 @@ function fillDisks(cluster: Cluster): void {
 }
 
 /** While one of three or more voters is down, the others can still add or remove a member. */
-function changeWithoutLeader(cluster: Cluster): void {
+function changeWithoutLeader(cluster: RaftCluster): void {
   const failed = cluster.leader();
   const { voters = [], learners = [] } = failed?.raft.status().membership ?? {};
   const other = cluster.nodes.find(({ name }) => !voters.includes(name));
@@ -154,7 +154,7 @@ function changeWithoutLeader(cluster: Cluster): void {
 }
 
 /** The low part of a choice is the kind of event, the high part is its subject. */
-function move(cluster: Cluster, choice: number, isChanging: boolean): void {
+function move(cluster: RaftCluster, choice: number, isChanging: boolean): void {
   const { nodes } = cluster;
   const pick = Math.floor(choice / 100);
   const node = nodes[pick % nodes.length] as ClusterNode;
@@ -173,7 +173,7 @@ function move(cluster: Cluster, choice: number, isChanging: boolean): void {
 }
 
 /** A node gets an invalid message, which must have no effect. */
-function strike(cluster: Cluster, pick: number): void {
+function strike(cluster: RaftCluster, pick: number): void {
   const letters = cluster.mail.filter(({ load }) => load.kind !== "snapshot-received");
   const letter = letters[pick % letters.length];
   if (letter === undefined || letter.load.kind === "snapshot-received") return;
@@ -206,7 +206,7 @@ function strike(cluster: Cluster, pick: number): void {
 }
 
 /** A disk hangs, or a few timeouts pass while one does, or all disks work again. */
-function hangOrThaw(cluster: Cluster, pick: number): void {
+function hangOrThaw(cluster: RaftCluster, pick: number): void {
   const { nodes } = cluster;
   const node = nodes[pick % nodes.length] as ClusterNode;
   const led = cluster.leader();
@@ -230,7 +230,7 @@ function hangOrThaw(cluster: Cluster, pick: number): void {
  * An operator moves the leadership in a cluster that has nothing to write, sometimes to a node
  * whose disk hangs: that one declines.
  */
-function handOver(cluster: Cluster, pick: number): void {
+function handOver(cluster: RaftCluster, pick: number): void {
   const { nodes } = cluster;
   const successor = nodes[pick % nodes.length] as ClusterNode;
   for (const each of nodes) cluster.thaw(each);
@@ -245,18 +245,18 @@ function handOver(cluster: Cluster, pick: number): void {
  * The process of a leader stands still, and the others may elect another one. A read is the first
  * thing that it handles afterwards.
  */
-function pause(cluster: Cluster, pick: number): void {
+function pause(cluster: RaftCluster, pick: number): void {
   const paused = someLeader(cluster, pick);
   const others = cluster.nodes.filter((node) => node !== paused && node.isUp);
   if (!paused.isUp || others.length === 0) return;
-  const held: Cluster["mail"] = [];
+  const held: RaftCluster["mail"] = [];
   for (let left = pick % 50; left > 0; left--) {
     for (const each of others) {
       cluster.take(each);
       cluster.writeDurably(each);
       cluster.take(each);
     }
-    const isHeld = ({ from, to }: Cluster["mail"][number]): boolean =>
+    const isHeld = ({ from, to }: RaftCluster["mail"][number]): boolean =>
       to === paused.name || from === paused.name;
     held.push(...cluster.mail.filter(isHeld));
     cluster.mail = cluster.mail.filter((mail) => !isHeld(mail));
@@ -272,7 +272,7 @@ function pause(cluster: Cluster, pick: number): void {
  * A log loses its end or returns from a copy, if only a minority is recovering then; or it is
  * trimmed or checkpointed.
  */
-function loseEndOrTrim(cluster: Cluster, pick: number): void {
+function loseEndOrTrim(cluster: RaftCluster, pick: number): void {
   const { nodes } = cluster;
   const node = nodes[pick % nodes.length] as ClusterNode;
   const what = Math.floor(pick / 8) % 5;
@@ -297,7 +297,7 @@ function loseEndOrTrim(cluster: Cluster, pick: number): void {
 }
 
 /** All memberships that are in force at some node, or may be after a crash or a truncation. */
-function memberships({ nodes, committed }: Cluster): Membership[] {
+function memberships({ nodes, committed }: RaftCluster): Membership[] {
   const logs = nodes.flatMap(({ cached, disk }) => [cached, disk.log]);
   const later = logs.flatMap(({ entries }) =>
     entries.flatMap(({ index, control }) => {
@@ -311,7 +311,7 @@ function memberships({ nodes, committed }: Cluster): Membership[] {
 
 /** Whether the nodes with complete logs, without this one, are a majority. */
 function decidesWithout(
-  { nodes }: Cluster,
+  { nodes }: RaftCluster,
   membership: Membership,
   lost: ClusterNode | null,
 ): boolean {
@@ -325,7 +325,7 @@ function decidesWithout(
 
 type Moves = readonly [weight: number, make: () => void][];
 
-function common(cluster: Cluster, pick: number): Moves {
+function common(cluster: RaftCluster, pick: number): Moves {
   const { nodes, mail } = cluster;
   const node = nodes[pick % nodes.length] as ClusterNode;
   const other = nodes[(pick + 1) % nodes.length] as ClusterNode;
@@ -354,7 +354,7 @@ function common(cluster: Cluster, pick: number): Moves {
 }
 
 /** Rare events: a membership change, a leadership transfer, a trim. */
-function changes(cluster: Cluster, pick: number): Moves {
+function changes(cluster: RaftCluster, pick: number): Moves {
   const { nodes } = cluster;
   const node = nodes[pick % nodes.length] as ClusterNode;
   const leader = someLeader(cluster, pick);
@@ -369,7 +369,7 @@ function changes(cluster: Cluster, pick: number): Moves {
 }
 
 /** Proposes any membership: two bits of the pick are the role of each node. */
-function proposeOther(cluster: Cluster, leader: ClusterNode, pick: number): void {
+function proposeOther(cluster: RaftCluster, leader: ClusterNode, pick: number): void {
   const names = cluster.nodes.map(({ name }) => name as string);
   const bits = (place: number): number => Math.floor(pick / 4 ** place) % 4;
   const voters = names.filter((_, place) => bits(place) < 2).slice(0, 5);
@@ -379,7 +379,7 @@ function proposeOther(cluster: Cluster, leader: ClusterNode, pick: number): void
 
 /** Does not propose voters that could not decide because too many of them are recovering. */
 function maybePropose(
-  cluster: Cluster,
+  cluster: RaftCluster,
   leader: ClusterNode,
   voters: readonly string[],
   learners: readonly string[],
@@ -390,7 +390,7 @@ function maybePropose(
 }
 
 /** Adds or removes a member, or changes its role. */
-function proposeNear(cluster: Cluster, leader: ClusterNode, pick: number): void {
+function proposeNear(cluster: RaftCluster, leader: ClusterNode, pick: number): void {
   const { membership } = leader.raft.status();
   const node = cluster.nodes[pick % cluster.nodes.length] as ClusterNode;
   const without = (ids: readonly string[]): string[] => ids.filter((name) => name !== node.name);
@@ -401,7 +401,7 @@ function proposeNear(cluster: Cluster, leader: ClusterNode, pick: number): void 
   maybePropose(cluster, leader, sets.voters, sets.learners);
 }
 
-function someLeader(cluster: Cluster, pick: number): ClusterNode {
+function someLeader(cluster: RaftCluster, pick: number): ClusterNode {
   const leaders = cluster.leaders();
   return (
     leaders[pick % leaders.length] ?? (cluster.nodes[pick % cluster.nodes.length] as ClusterNode)

@@ -12,17 +12,17 @@ import {
   type Fact,
   GROUP,
   type Model,
-  type Partition,
+  type SalvagePartition,
+  type SalvageTopic,
   type StoredRecord,
-  type Topic,
 } from "./model.ts";
-import type { Situation } from "./situations.ts";
+import type { SalvageSituation } from "./situations.ts";
 import type { SoleNode } from "./sole-node.ts";
 import type { Survivors } from "./survivors.ts";
 import { appendOf } from "./workload.ts";
 
 /** What the recovery has told the operator. */
-export interface Report {
+export interface SalvageReport {
   readonly gaps: readonly PartitionSpan[];
   readonly hidden: readonly PartitionSpan[];
   readonly notes: readonly string[];
@@ -37,10 +37,15 @@ type Server = Pick<SoleNode, "ask" | "get" | "access">;
 export class Audit {
   readonly #node: Server;
   readonly #survivors: Survivors;
-  readonly #report: Report;
-  readonly #reached: Set<Situation>;
+  readonly #report: SalvageReport;
+  readonly #reached: Set<SalvageSituation>;
 
-  constructor(node: Server, survivors: Survivors, report: Report, reached: Set<Situation>) {
+  constructor(
+    node: Server,
+    survivors: Survivors,
+    report: SalvageReport,
+    reached: Set<SalvageSituation>,
+  ) {
     this.#node = node;
     this.#survivors = survivors;
     this.#report = report;
@@ -70,7 +75,7 @@ export class Audit {
       demand(name === DEFAULT_TOPIC || model.topics.has(name), "no topic is invented", { name });
     for (const [name, facts] of model.topics) {
       const info = topics.find((topic) => topic.name === name);
-      const isIt = ({ value }: Fact<Topic | null>): boolean =>
+      const isIt = ({ value }: Fact<SalvageTopic | null>): boolean =>
         value?.id === info?.id && value?.partitions.length === info?.partitions.length;
       const topic = info && facts.findLast(isIt)?.value;
       const possible = survivors.possible(facts, null);
@@ -102,7 +107,7 @@ export class Audit {
   }
 
   /** `default` may end at a lost record, if that keeps more. The model then forgets the rest. */
-  checkEarlyEnd(partition: Partition): void {
+  checkEarlyEnd(partition: SalvagePartition): void {
     const { earlyEnd, gaps } = this.#report;
     if (earlyEnd === undefined) return;
     const { records, ends, commits } = partition;
@@ -129,7 +134,7 @@ export class Audit {
     this.#reached.add("default ends early");
   }
 
-  checkRecords(partition: Partition, found: Found): void {
+  checkRecords(partition: SalvagePartition, found: Found): void {
     const survivors = this.#survivors;
     const { id, place, records, isCompacted } = partition;
     const { startOffset, endOffset } = found;
@@ -190,7 +195,7 @@ export class Audit {
   }
 
   /** Whether a missing record has a reason, and the operator was told. */
-  #mayLack({ id, place, isCompacted, hadGaps }: Partition, record: StoredRecord): boolean {
+  #mayLack({ id, place, isCompacted, hadGaps }: SalvagePartition, record: StoredRecord): boolean {
     const survivors = this.#survivors;
     const { index, offset, transaction, isUnanswered } = record;
     if (isUnanswered || Math.max(index, transaction?.endIndex ?? 0) >= survivors.tornIndex)
@@ -224,7 +229,7 @@ export class Audit {
   }
 
   /** The producer sends its last batches again, in their order. */
-  #retry(partition: Partition): void {
+  #retry(partition: SalvagePartition): void {
     const { place, sent } = partition;
     const isKept = ({ first }: (typeof sent)[number]): boolean =>
       first !== null && (first.offset < partition.start || partition.records.includes(first));
@@ -282,7 +287,7 @@ export interface Found extends RecordBounds {
 }
 
 /** Reads as a consumer does, which gets only committed records. */
-export function readPartition(node: Server, { place }: Pick<Partition, "place">): Found {
+export function readPartition(node: Server, { place }: Pick<SalvagePartition, "place">): Found {
   const [bounds] = node.get("partitions", {
     kind: "read-partitions",
     partitions: [place],

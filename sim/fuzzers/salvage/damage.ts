@@ -5,7 +5,7 @@ import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/core/entries/en
 import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS } from "../../../src/core/log/format/frame.ts";
 import { packedFramesIn } from "../../checks/disk/archived-frames.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
-import { FILE_KINDS, HARMS, type Situation } from "./situations.ts";
+import { FILE_KINDS, HARMS, type SalvageSituation } from "./situations.ts";
 
 export interface PlacedFrame {
   readonly file: string;
@@ -37,19 +37,19 @@ function kindOf(file: string): string {
   return file.startsWith("archive-") ? "archive manifest" : file.replace(/^\d+\./, "");
 }
 
-export class Damage {
+export class DamagedImage {
   readonly image: Map<string, Uint8Array>;
   /** One line for each harm, for the report of a failure. */
   readonly story: string[] = [];
   readonly #prng: Prng;
   readonly #frames: readonly PlacedFrame[];
-  readonly #reached: Set<Situation>;
+  readonly #reached: Set<SalvageSituation>;
 
   constructor(
     prng: Prng,
     intact: DiskImage,
     frames: readonly PlacedFrame[],
-    reached: Set<Situation>,
+    reached: Set<SalvageSituation>,
   ) {
     this.image = new Map([...intact].sort(([a], [b]) => (a < b ? -1 : 1)));
     this.#prng = prng;
@@ -104,7 +104,7 @@ export class Damage {
     else if (harm === "zeroed") bytes.fill(0, from, from + blockBytes);
     if (harm === "deleted") this.image.delete(file);
     else this.image.set(file, harm === "cut short" ? bytes.slice(0, at) : bytes);
-    this.#reached.add(harm).add(kindOf(file) as Situation);
+    this.#reached.add(harm).add(kindOf(file) as SalvageSituation);
     const isBlock = harm === "zeroed" || harm === "unreadable";
     const where = isBlock ? `from position ${from} to ${from + blockBytes}` : `at position ${at}`;
     const damaged = `${file} (${bytes.length} bytes) was ${harm}`;

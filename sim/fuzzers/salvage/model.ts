@@ -9,7 +9,7 @@ export interface Fact<Value> {
   readonly value: Value;
 }
 
-export interface Transaction {
+export interface SalvageTransaction {
   outcome: "open" | "commit" | "abort";
   /** The entry that has decided it. */
   endIndex: number;
@@ -21,19 +21,19 @@ export interface StoredRecord {
   readonly key: string;
   /** Unique. Empty for a tombstone. */
   readonly value: string;
-  readonly transaction?: Transaction | undefined;
+  readonly transaction?: SalvageTransaction | undefined;
   readonly isUnanswered?: boolean;
 }
 
 /** A batch of an idempotent producer. */
-export interface SentBatch {
+export interface SalvageBatch {
   readonly draft: Draft;
   readonly records: readonly Pick<StoredRecord, "key" | "value">[];
   /** Null if it has not reached the disk. */
   first: StoredRecord | null;
 }
 
-export class Partition {
+export class SalvagePartition {
   readonly id: PartitionId;
   readonly place: TopicPlace;
   readonly isCompacted: boolean;
@@ -49,7 +49,7 @@ export class Partition {
   /** The offsets of one group. */
   commits: Fact<number>[] = [];
   /** Those of its producer since the last recovery. */
-  sent: SentBatch[] = [];
+  sent: SalvageBatch[] = [];
 
   constructor(id: PartitionId, place: TopicPlace, isCompacted: boolean) {
     this.id = id;
@@ -66,7 +66,7 @@ export class Partition {
   }
 
   /** Returns the first record. */
-  add(first: Omit<StoredRecord, "key" | "value">, records: SentBatch["records"]): StoredRecord {
+  add(first: Omit<StoredRecord, "key" | "value">, records: SalvageBatch["records"]): StoredRecord {
     const stored = records.map((each, nth) => ({ ...first, ...each, offset: first.offset + nth }));
     this.records.push(...stored);
     if (first.isUnanswered !== true)
@@ -75,31 +75,31 @@ export class Partition {
   }
 }
 
-export interface Topic {
+export interface SalvageTopic {
   /** Differs from that of every earlier topic with this name. */
   readonly id: number;
-  readonly partitions: readonly Partition[];
+  readonly partitions: readonly SalvagePartition[];
 }
 
 export const GROUP = "group";
 
 export class Model {
   /** By name. Null after a deletion. */
-  readonly topics: Map<string, Fact<Topic | null>[]> = new Map();
+  readonly topics: Map<string, Fact<SalvageTopic | null>[]> = new Map();
   /** Whether each user has a rule. */
   readonly users: Map<string, Fact<boolean>[]> = new Map();
-  readonly default: Partition = new Partition(
+  readonly default: SalvagePartition = new SalvagePartition(
     0 as PartitionId,
     { name: DEFAULT_TOPIC, partition: 0 },
     false,
   );
 
-  topic(name: string): Topic | null {
+  topic(name: string): SalvageTopic | null {
     return this.topics.get(name)?.at(-1)?.value ?? null;
   }
 
   /** Those of the named topics that exist. */
-  get partitions(): Partition[] {
+  get partitions(): SalvagePartition[] {
     return [...this.topics.keys()].flatMap((name) => this.topic(name)?.partitions ?? []);
   }
 }

@@ -15,14 +15,14 @@ import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-heade
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { demand } from "../expectations.ts";
-import { Audit, type Report } from "./audit.ts";
+import { Audit, type SalvageReport } from "./audit.ts";
 import { copyOf, fillingOf, isRefused, planFor } from "./command.ts";
-import { Damage, framesIn, type PlacedFrame } from "./damage.ts";
+import { DamagedImage, framesIn, type PlacedFrame } from "./damage.ts";
 import { Model } from "./model.ts";
-import type { Situation } from "./situations.ts";
+import type { SalvageSituation } from "./situations.ts";
 import { drawOptions, SoleNode } from "./sole-node.ts";
 import { Survivors, type Wreck } from "./survivors.ts";
-import { startWriters, Workload } from "./workload.ts";
+import { SalvageWorkload, startWriters } from "./workload.ts";
 
 /** The mean number of steps between two recoveries, and between two backups. */
 const RECOVER_EVERY = 60;
@@ -36,11 +36,11 @@ const STOP_WORDS = {
 
 export class SalvageRun {
   readonly #prng: Prng;
-  readonly #reached: Set<Situation>;
+  readonly #reached: Set<SalvageSituation>;
   readonly #options: NodeOptions;
   #model = new Model();
   #node: SoleNode;
-  #workload: Workload;
+  #workload: SalvageWorkload;
   #backup: readonly ArchivedFile[] | null = null;
   /** Counts the starts of a node, and the recoveries of this log. */
   #starts = 0;
@@ -48,12 +48,12 @@ export class SalvageRun {
   #baseIndex = 0;
 
   /** The run adds its situations to `reached`. */
-  constructor(prng: Prng, reached: Set<Situation> = new Set()) {
+  constructor(prng: Prng, reached: Set<SalvageSituation> = new Set()) {
     this.#prng = prng;
     this.#reached = reached;
     this.#options = drawOptions(prng);
     this.#node = this.#start();
-    this.#workload = new Workload(prng, this.#node, this.#model, 0);
+    this.#workload = new SalvageWorkload(prng, this.#node, this.#model, 0);
   }
 
   step(): void {
@@ -70,7 +70,7 @@ export class SalvageRun {
     const before = this.#node.stop(how);
     const frames = framesIn(before);
     this.#findUnanswered(frames);
-    const { image: after, story } = new Damage(prng, before, frames, this.#reached);
+    const { image: after, story } = new DamagedImage(prng, before, frames, this.#reached);
     checkUndamaged(before);
     try {
       this.#recover({ before, after, frames, isCleanStop: how === "clean" });
@@ -116,13 +116,13 @@ export class SalvageRun {
     const silent = { gaps: [], hidden: [], notes: [], lastIndex };
     const { endOffset } = plan.base.at;
     const earlyEnd = endOffset < plan.defaultEndOffset ? endOffset : undefined;
-    const report: Report = isSalvaged ? { ...plan, lastIndex, earlyEnd } : silent;
+    const report: SalvageReport = isSalvaged ? { ...plan, lastIndex, earlyEnd } : silent;
     if (!isSalvaged) this.#reached.add("a node starts without a salvage");
     else if (this.#baseIndex > 0) this.#reached.add("a salvaged log is salvaged again");
     if (isSalvaged) this.#baseIndex = lastIndex;
     new Audit(this.#node, survivors, report, this.#reached).run(this.#model);
     this.#node.backUp();
-    this.#workload = new Workload(this.#prng, this.#node, this.#model, ++this.#life);
+    this.#workload = new SalvageWorkload(this.#prng, this.#node, this.#model, ++this.#life);
   }
 
   #start(image?: DiskImage, wallMs?: number): SoleNode {
@@ -132,7 +132,7 @@ export class SalvageRun {
   #beginAgain(): void {
     [this.#model, this.#life, this.#baseIndex] = [new Model(), 0, 0];
     this.#node = this.#start();
-    this.#workload = new Workload(this.#prng, this.#node, this.#model, 0);
+    this.#workload = new SalvageWorkload(this.#prng, this.#node, this.#model, 0);
   }
 
   /** A batch without an answer may be on the disk. */

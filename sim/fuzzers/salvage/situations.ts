@@ -25,4 +25,4 @@ export const SITUATIONS = [
   "an intact batch is repeated",
 ] as const;
 
-export type Situation = (typeof SITUATIONS)[number];
+export type SalvageSituation = (typeof SITUATIONS)[number];

@@ -12,8 +12,15 @@ import { TOPIC_SETTINGS, type TopicPlace } from "../../../src/core/entries/topic
 import type { ProducerChange, ProducerEpoch } from "../../../src/core/entries/transactions.ts";
 import { demand } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";
-import { GROUP, type Model, note, Partition, type SentBatch, type Transaction } from "./model.ts";
-import type { Request, SoleNode } from "./sole-node.ts";
+import {
+  GROUP,
+  type Model,
+  note,
+  type SalvageBatch,
+  SalvagePartition,
+  type SalvageTransaction,
+} from "./model.ts";
+import type { SoleNode, SoleRequest } from "./sole-node.ts";
 
 const TOPICS = ["orders", "clicks", "table", "scratch"];
 const COMPACTED = "table";
@@ -32,14 +39,14 @@ const WEIGHTS = {
   rest: 2,
 };
 
-export interface Writer {
+export interface SalvageWriter {
   readonly id: string;
   by: ProducerEpoch;
-  open: Transaction | null;
-  readonly sequences: Map<Partition, number>;
+  open: SalvageTransaction | null;
+  readonly sequences: Map<SalvagePartition, number>;
 }
 
-export class Workload {
+export class SalvageWorkload {
   readonly #prng: Prng;
   readonly #node: SoleNode;
   readonly #model: Model;
@@ -47,7 +54,7 @@ export class Workload {
   readonly #usesDefault: boolean;
   /** Only then can a recovery keep an earlier run of `default`. */
   readonly #usesOnlyDefault: boolean;
-  readonly #writers: Writer[];
+  readonly #writers: SalvageWriter[];
   /** Some lives have few changes, so that many entries follow their last checkpoint. */
   readonly #weights: typeof WEIGHTS;
   #values = 0;
@@ -191,7 +198,7 @@ export class Workload {
 
   /** Dead records make the archive merge its files. */
   churn(): void {
-    const [partition] = this.#create("busy") as [Partition];
+    const [partition] = this.#create("busy") as [SalvagePartition];
     for (let left = this.#prng.between(2, 6); left > 0; left--) {
       const { draft, records } = this.#batchFor(partition, 900);
       const { index, offset } = this.#append(draft, partition.place);
@@ -204,7 +211,7 @@ export class Workload {
     this.#node.wait(millis(this.#prng.pick([20, 300, 1500])));
   }
 
-  #create(name: string): Partition[] {
+  #create(name: string): SalvagePartition[] {
     if (this.#model.topic(name) !== null) this.#delete(name);
     const cleanup = name === COMPACTED ? "compact" : "delete";
     const settings = { ...TOPIC_SETTINGS, retentionMs: null, cleanup, tombstoneMs: 100 } as const;
@@ -217,11 +224,11 @@ export class Workload {
     return this.#noteTopic(name, this.#control({ kind: "topic", change }).index, []);
   }
 
-  #noteTopic(name: string, index: number, known: readonly Partition[]): Partition[] {
+  #noteTopic(name: string, index: number, known: readonly SalvagePartition[]): SalvagePartition[] {
     const [info] = this.#node.get("topics", { kind: "read-topics", names: [name] }).topics;
     const partitions = (info?.partitions ?? []).map(
       ({ id }, partition) =>
-        known[partition] ?? new Partition(id, { name, partition }, name === COMPACTED),
+        known[partition] ?? new SalvagePartition(id, { name, partition }, name === COMPACTED),
     );
     note(this.#model.topics, name, { index, value: { id: info?.id ?? 0, partitions } });
     return partitions;
@@ -232,15 +239,15 @@ export class Workload {
     note(this.#model.topics, name, { index, value: null });
   }
 
-  #pick(): Partition {
+  #pick(): SalvagePartition {
     return this.#prng.pick(this.#partitions);
   }
 
-  get #partitions(): readonly Partition[] {
+  get #partitions(): readonly SalvagePartition[] {
     return this.#usesOnlyDefault ? [this.#model.default] : this.#model.partitions;
   }
 
-  #nextOfProducer(): { partition: Partition; batch: SentBatch } {
+  #nextOfProducer(): { partition: SalvagePartition; batch: SalvageBatch } {
     const partition = this.#prng.pick(this.#partitions.filter((each) => !each.isCompacted));
     const { draft, records } = this.#batchFor(partition);
     const sequence = partition.sent.reduce((sum, each) => sum + each.records.length, 0);
@@ -250,7 +257,7 @@ export class Workload {
     return { partition, batch };
   }
 
-  #batchFor({ isCompacted }: Partition, bytes?: number): Omit<SentBatch, "first"> {
+  #batchFor({ isCompacted }: SalvagePartition, bytes?: number): Omit<SalvageBatch, "first"> {
     const prng = this.#prng;
     const records = Array.from({ length: prng.pick([1, 1, 3]) }, () => {
       const value = `${this.#life}.${this.#values++}`.padEnd(bytes ?? prng.pick([0, 30, 200]), "-");
@@ -277,7 +284,7 @@ export class Workload {
 }
 
 /** This aborts the transactions that the earlier producers of these ids have left open. */
-export function startWriters(node: SoleNode, prng: Prng): Writer[] {
+export function startWriters(node: SoleNode, prng: Prng): SalvageWriter[] {
   return ["left", "right"].map((id) => {
     const newProducerId = 1_000_000 + prng.uint32();
     const change = { kind: "init", id, by: null, timeoutMs: 600_000, newProducerId } as const;
@@ -288,12 +295,15 @@ export function startWriters(node: SoleNode, prng: Prng): Writer[] {
 }
 
 /** The node writes its header into the bytes of a draft, so a retry needs its own. */
-export function appendOf(draft: Draft, topic?: TopicPlace): Extract<Request, { kind: "append" }> {
+export function appendOf(
+  draft: Draft,
+  topic?: TopicPlace,
+): Extract<SoleRequest, { kind: "append" }> {
   const own = { ...draft, bytes: new Uint8Array(draft.bytes) };
   return { kind: "append", draft: own, expectedEndOffset: null, ...(topic && { topic }) };
 }
 
-function commitOf({ id, end }: Partition): GroupCommit {
+function commitOf({ id, end }: SalvagePartition): GroupCommit {
   const offsets = [{ partition: id, offset: end as Offset, metadata: "" }];
   return { kind: "commit", group: GROUP, by: null, offsets };
 }

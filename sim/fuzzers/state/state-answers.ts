@@ -8,7 +8,12 @@ import type { TopicPlace } from "../../../src/core/entries/topics.ts";
 import type { State } from "../../../src/core/state/state.ts";
 import type { RecordFacts } from "../../../src/core/state/topic-state.ts";
 import { hasExpired } from "../../checks/state/group-model.ts";
-import { byName, NEW_PARTITION, type Tables, type Topic } from "../../checks/state/state-model.ts";
+import {
+  byName,
+  type ModelTopic,
+  NEW_PARTITION,
+  type Tables,
+} from "../../checks/state/state-model.ts";
 import { demandSame } from "../expectations.ts";
 import { NAMES, TOPIC_NAMES } from "./state-proposals.ts";
 import { isLiveCursor, type Reason } from "./state-refusals.ts";
@@ -66,7 +71,7 @@ function compareTopics(prng: Prng, { topics }: State, committed: Tables, latest:
   demandSame("limited", namesOf(topics.limited), namesOf(limited));
   demandSame("compacted", namesOf(topics.compacted), namesOf(compacted));
   for (const topic of [...topics.limited, ...topics.compacted]) {
-    const { settings, changedIndex } = committed.topics.get(topic.name) as Topic;
+    const { settings, changedIndex } = committed.topics.get(topic.name) as ModelTopic;
     demandSame(topic.name, topic, { settings, changedIndex });
     const isChanging = latest.topics.get(topic.name)?.changedIndex !== changedIndex;
     demandSame("isChanging", topics.isChanging(topic), isChanging);
@@ -110,7 +115,7 @@ function compareTopics(prng: Prng, { topics }: State, committed: Tables, latest:
 }
 
 function infoOf(
-  { name, createdIndex: id, settings, createdAt, partitions }: Topic,
+  { name, createdIndex: id, settings, createdAt, partitions }: ModelTopic,
   tables: Tables,
 ) {
   const bounds = partitions.map((each) => {

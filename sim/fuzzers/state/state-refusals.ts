@@ -8,7 +8,7 @@ import { hasExpired } from "../../checks/state/group-model.ts";
 import { NEW_PARTITION, type Tables } from "../../checks/state/state-model.ts";
 import { HOUR_MS, type Proposal, type Scene } from "./state-proposals.ts";
 
-export interface Limits {
+export interface RefusalLimits {
   readonly producersMax: number;
   readonly cursorsMax: number;
   readonly groupsMax: number;
@@ -26,7 +26,7 @@ export function reasonsAgainst(
   proposal: Proposal,
   latest: Scene,
   committed: Scene,
-  limits: Limits,
+  limits: RefusalLimits,
 ): Reason[] {
   const { draft, conditions } = proposal;
   const { control } = draft;
@@ -68,7 +68,7 @@ function placeOf({ partition, control }: Draft, { tables, endOffset }: Scene) {
   return id === undefined ? { ...tables, endOffset } : (tables.partitions.get(id) ?? NEW_PARTITION);
 }
 
-function ofProducer(draft: Draft, tables: Tables, { producersMax }: Limits): Reason | false {
+function ofProducer(draft: Draft, tables: Tables, { producersMax }: RefusalLimits): Reason | false {
   const { producerId: id, partition, epoch, sequence, timestamp } = draft;
   const { producers, topicProducers } = tables;
   const known = partition ? topicProducers.get(`${partition.id}/${id}`) : producers.get(id);
@@ -116,7 +116,7 @@ function ofCursor(
   { conditions: { expectedCursor } }: Proposal,
   { cursors }: Tables,
   now: number,
-  { cursorsMax }: Limits,
+  { cursorsMax }: RefusalLimits,
 ): Reason | false {
   const live = [...cursors.values()].filter((cursor) => isLiveCursor(cursor, now));
   const at = live.find((cursor) => cursor.name === name)?.offset ?? null;
@@ -127,7 +127,12 @@ function ofCursor(
   return live.length >= cursorsMax && { code: "overloaded" };
 }
 
-function ofGroup(change: GroupChange, tables: Tables, now: number, limits: Limits): Reason | false {
+function ofGroup(
+  change: GroupChange,
+  tables: Tables,
+  now: number,
+  limits: RefusalLimits,
+): Reason | false {
   const { group } = change;
   const all = [...tables.groups.values()];
   const live = all.filter((each) => !hasExpired(each, now));

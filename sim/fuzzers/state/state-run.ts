@@ -34,7 +34,7 @@ import {
   TOPIC_NAMES,
   WEEK_MS,
 } from "./state-proposals.ts";
-import { type Limits, partitionCountOf, reasonsAgainst } from "./state-refusals.ts";
+import { partitionCountOf, type RefusalLimits, reasonsAgainst } from "./state-refusals.ts";
 
 /** Times after which something expires, so that sums often hit them exactly. */
 const LEAPS_MS = [1, 1, 999, 1000, HOUR_MS - 1, HOUR_MS, HOUR_MS, WEEK_MS - 1, WEEK_MS];
@@ -42,7 +42,7 @@ const NO_CONDITIONS = { expectedEndOffset: null };
 
 export class StateRun {
   readonly #prng: Prng;
-  readonly #limits: Limits;
+  readonly #limits: RefusalLimits;
   readonly #log: EntryHead[] = [];
   #state: State;
   /** After the last entry, and after the last committed one. */

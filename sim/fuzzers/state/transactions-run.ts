@@ -19,7 +19,10 @@ import type { TransactionChange } from "../../../src/core/entries/transactions.t
 import { Outcomes } from "../../../src/core/node/replica/outcomes.ts";
 import { type FetchSource, PartitionScan } from "../../../src/core/node/replica/partition-scan.ts";
 import type { FoundPartition } from "../../../src/core/state/topic-state.ts";
-import { type Decision, TransactionModel } from "../../checks/state/transaction-model.ts";
+import {
+  type TransactionDecision,
+  TransactionModel,
+} from "../../checks/state/transaction-model.ts";
 import { demand, demandAll, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "./state-proposals.ts";
@@ -32,7 +35,7 @@ const GROUP = "g";
 /** A batch or a marker in the committed log. Plain records have no decision. */
 interface Batch extends PartitionSpan {
   readonly entry: Entry;
-  readonly decision: Decision | null;
+  readonly decision: TransactionDecision | null;
 }
 
 export class TransactionsRun {

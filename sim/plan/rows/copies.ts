@@ -1,6 +1,6 @@
 // Scenes in which members start from copies of their directories (src/core/raft/copied-disk.ts).
 
-import type { Rows } from "../script.ts";
+import type { ScriptRows } from "../script.ts";
 import { crash, cut, drop, failing, LARGE, RETURN_MS } from "./parts.ts";
 
 export const COPY_SCENES = {
@@ -40,4 +40,4 @@ export const COPY_SCENES = {
       s.strike(s.pick(30, 50), { kind: "rollback", node, ageMs: 0, downMs: s.pick(20, 200) });
     s.forMs = 250 + 3 * s.electionMs + RETURN_MS;
   },
-} satisfies Rows;
+} satisfies ScriptRows;

@@ -1,7 +1,7 @@
 // Composite faults that come last before healing. They are about what a running node remembers, or
 // about the end of a log, so a later crash or append would hide what went wrong.
 
-import type { Request, Rows, Script, ScriptedFault } from "../script.ts";
+import type { Script, ScriptedFault, ScriptedRequest, ScriptRows } from "../script.ts";
 import {
   crash,
   crashOrStop,
@@ -33,7 +33,7 @@ export const ENDINGS = {
     for (const node of all) admin(0, { kind: "add-member", node, asVoter: false });
     admin(0, { kind: "set-members", voters, learners }, { kind: "transfer", to: leader });
     const [node, other] = [s.pick(leader, s.prng.pick(voters)), learners[0] ?? s.prng.pick(voters)];
-    const changes: Request[] = [
+    const changes: ScriptedRequest[] = [
       { kind: "demote-member", node },
       { kind: "remove-member", node },
       { kind: "promote-member", node: other },
@@ -137,7 +137,7 @@ export const ENDINGS = {
       topics: [topic],
       sessionMs: 2500,
       forMs: 4900,
-    } satisfies Request;
+    } satisfies ScriptedRequest;
     const grow = { kind: "configure-topic", topic } as const;
     s.send(
       0,
@@ -286,7 +286,7 @@ export const ENDINGS = {
     for (const atMs of [0, 400, 550, 3100]) s.send(atMs, { kind: "append", times: 4, everyMs: 50 });
     s.forMs = 3500;
   },
-} satisfies Rows;
+} satisfies ScriptRows;
 
 /** Appends records with an age limit, to one segment or several. */
 function appendAgeing(s: Script, retentionMs: number): void {

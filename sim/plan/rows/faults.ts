@@ -1,8 +1,8 @@
 // Faults that strike at random times, whatever else happens then. Some wait for a state from that
 // time on: an operation on a disk, a moment of the protocol, or a kind of frame.
 
-import type { Target } from "../plan.ts";
-import { places, type Rows, type Script, type ScriptedFault } from "../script.ts";
+import type { FaultTarget } from "../plan.ts";
+import { places, type Script, type ScriptedFault, type ScriptRows } from "../script.ts";
 import {
   crash,
   crashAt,
@@ -65,12 +65,12 @@ export const FAULTS = {
       s.strike(0, { kind: "pause", node, forMs: 3000, runsEveryMs: s.pick(8, 20, 50) });
   },
   partition(s) {
-    const side: Target[] = some(s, s.nodes.length >> 1);
+    const side: FaultTarget[] = some(s, s.nodes.length >> 1);
     if (s.oneIn(2)) side[0] = "leader";
     s.strike(0, { kind: "partition", side, forMs: spanMs(s) });
   },
   "one-way"(s) {
-    const from: Target[] = s.oneIn(3) ? ["leader"] : some(s, s.nodes.length - 1);
+    const from: FaultTarget[] = s.oneIn(3) ? ["leader"] : some(s, s.nodes.length - 1);
     const to = s.nodes.filter((node) => !from.includes(node));
     s.require(to.length > 0);
     s.strike(0, { kind: "one-way", from, to, forMs: spanMs(s) });
@@ -255,7 +255,7 @@ export const FAULTS = {
     const ageMs = s.pick(20, 100, 500, s.prng.between(1, 2 * s.forMs));
     s.strike(0, { kind: "rollback", node: s.node(), ageMs, downMs: spanMs(s) });
   },
-} satisfies Rows;
+} satisfies ScriptRows;
 
 /** Within one term, over several, or in between. Short plans have short faults. */
 function spanMs(s: Script): number {
@@ -263,7 +263,7 @@ function spanMs(s: Script): number {
   return s.prng.pick(spans) + s.prng.below(300);
 }
 
-function spell(s: Script): { node: Target; forMs: number } {
+function spell(s: Script): { node: FaultTarget; forMs: number } {
   return { node: s.target(), forMs: spanMs(s) };
 }
 
@@ -272,14 +272,14 @@ function some(s: Script, countMax: number): number[] {
 }
 
 /** Operators often stop a node whose disk is in trouble. */
-function maybeStop(s: Script, fault: ScriptedFault & { node: Target; forMs?: number }): void {
+function maybeStop(s: Script, fault: ScriptedFault & { node: FaultTarget; forMs?: number }): void {
   s.strike(0, fault);
   const stop = { kind: "stop", node: fault.node, downMs: s.pick(20, 300) } as const;
   if (s.oneIn(3)) s.strike(s.prng.below(fault.forMs ?? 1000), stop);
 }
 
 /** A node finds most damage when it starts. */
-function maybeCrash(s: Script, damage: (node: Target) => ScriptedFault): void {
+function maybeCrash(s: Script, damage: (node: FaultTarget) => ScriptedFault): void {
   const node = s.target();
   s.strike(0, damage(node));
   if (!s.oneIn(3)) s.strike(spanMs(s), { ...crash(s, node), how: "power" });

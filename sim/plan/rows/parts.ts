@@ -1,7 +1,7 @@
 // Faults and requests that several rows use.
 
-import type { PlannedEffect, Target } from "../plan.ts";
-import { places, type Request, type Script, type ScriptedFault } from "../script.ts";
+import type { FaultTarget, PlannedEffect } from "../plan.ts";
+import { places, type Script, type ScriptedFault, type ScriptedRequest } from "../script.ts";
 
 type Of<Kind> = Extract<ScriptedFault, { kind: Kind }>;
 type Message = NonNullable<Of<"rule">["message"]>;
@@ -16,7 +16,7 @@ export const SMALL_SEGMENTS = { segmentBytesMax: 4096 } as const;
 
 export function crash(
   s: Script,
-  node: Target,
+  node: FaultTarget,
   downMs = 20,
   effect: PlannedEffect | null = null,
 ): Of<"crash"> {
@@ -31,11 +31,11 @@ export function crashAt(
   return { kind: "crash-at-moment", moment, nth, how: s.pick("process", "power"), downMs: 20 };
 }
 
-export function crashOrStop(s: Script, node: Target, downMs = 20): ScriptedFault {
+export function crashOrStop(s: Script, node: FaultTarget, downMs = 20): ScriptedFault {
   return s.oneIn(3) ? { kind: "stop", node, downMs } : crash(s, node, downMs);
 }
 
-export function cut(node: Target, forMs: number): ScriptedFault {
+export function cut(node: FaultTarget, forMs: number): ScriptedFault {
   return { kind: "partition", side: [node], forMs };
 }
 
@@ -64,7 +64,7 @@ export function delay(
 }
 
 export function failing(
-  node: Target,
+  node: FaultTarget,
   error: Of<"disk-error">["error"],
   forMs: number,
   failPerMille = 1000,
@@ -72,12 +72,12 @@ export function failing(
   return { kind: "disk-error", node, error, forMs, failPerMille, restartMs: 100 };
 }
 
-export function rot(node: Target, file: Of<"bit-rot">["file"], bits: number): ScriptedFault {
+export function rot(node: FaultTarget, file: Of<"bit-rot">["file"], bits: number): ScriptedFault {
   return { kind: "bit-rot", node, file, bits };
 }
 
 /** Longer than a node waits for its disk. */
-export function stall(s: Script, node: Target): Of<"disk-stall"> {
+export function stall(s: Script, node: FaultTarget): Of<"disk-stall"> {
   return { kind: "disk-stall", node, forMs: Math.ceil(4.5 * s.options.electionTimeoutMaxMs) };
 }
 
@@ -158,7 +158,7 @@ export function crowd(s: Script, atMs: number, node: number): void {
   const guarded = { kind: "append", guarded: true, producer: false } as const;
   const cursor = { kind: "commit-cursor", cursor: 7, ttlMs: s.pick(0, 300) } as const;
   // Requests with conditions come in pairs that compete.
-  const writes: Request[][] = [
+  const writes: ScriptedRequest[][] = [
     [{ kind: "append-stream", batches: s.pick(2, 12), records: s.pick(1, 3) }],
     [{ kind: "append", records: 3, gap: s.oneIn(4) }],
     [guarded, guarded],
@@ -172,7 +172,7 @@ export function crowd(s: Script, atMs: number, node: number): void {
   readers(s, atMs + s.pick(0, 3, 10), node);
 }
 
-function topicWrites(s: Script): Request[][] {
+function topicWrites(s: Script): ScriptedRequest[][] {
   const place = { topic: PLAIN, partition: 0 };
   const append = { kind: "topic-append", ...place, records: 3 } as const;
   const [guarded, fenced] = [
@@ -197,7 +197,7 @@ function topicWrites(s: Script): Request[][] {
 
 /** A crowd that reads old and new records at one node. */
 export function readers(s: Script, atMs: number, node: number): void {
-  const reads: Request[] = [
+  const reads: ScriptedRequest[] = [
     ...places(s.pick(3, 7)).map(() => seek(s, node)),
     ...places(s.pick(0, 1, 2)).map(() => backup(s, node)),
     { kind: "check-tail" },
@@ -210,7 +210,7 @@ export function readers(s: Script, atMs: number, node: number): void {
   for (const read of reads) if (!s.oneIn(3)) s.send(atMs, read);
 }
 
-export function seek(s: Script, node: Target): Extract<Request, { kind: "seek" }> {
+export function seek(s: Script, node: FaultTarget): Extract<ScriptedRequest, { kind: "seek" }> {
   const by = s.pick("offset", "offset", "time", "shared-time", "last");
   const from = {
     by,
@@ -227,15 +227,15 @@ export function seek(s: Script, node: Target): Extract<Request, { kind: "seek" }
 
 export function topicRead(
   s: Script,
-  node: Target,
+  node: FaultTarget,
   topic: number,
-): Extract<Request, { kind: "topic-read" }> {
+): Extract<ScriptedRequest, { kind: "topic-read" }> {
   const by = s.pick("offset", "offset", "time", "last", "follow");
   const from = { by, perMille: s.pick(0, 0, s.prng.below(1000), 1000), count: s.pick(1, 2, 4, 20) };
   return { kind: "topic-read", node, topic, ...from, byId: s.oneIn(3), times: 2 };
 }
 
-export function backup(s: Script, node: Target): Extract<Request, { kind: "backup" }> {
+export function backup(s: Script, node: FaultTarget): Extract<ScriptedRequest, { kind: "backup" }> {
   const parts = { partBytes: s.pick(1024, 8192, 8192, 65_536), pauseMs: s.pick(0, 0, 30, 150) };
   return { kind: "backup", node, ...parts, incremental: s.oneIn(5) };
 }

@@ -2,7 +2,7 @@
 // the next crash would hide what went wrong. So a scene has a healthy cluster to itself, and no
 // fault follows it until all members have caught up.
 
-import { places, type Rows, type Script } from "../script.ts";
+import { places, type Script, type ScriptRows } from "../script.ts";
 import { ARCHIVE_SCENES } from "./archive.ts";
 import { COPY_SCENES } from "./copies.ts";
 import {
@@ -398,7 +398,7 @@ export const SCENES = {
   ...ARCHIVE_SCENES,
   ...COPY_SCENES,
   "rack-cut-off": rackCutOff,
-} satisfies Rows;
+} satisfies ScriptRows;
 
 /** Large records in small segments, which a topic shares with `default` if the plan has topics. */
 interface SharedLog {

@@ -5,17 +5,17 @@
 import { NO_UUID } from "../../../src/api/kafka/protocol/schema.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import { type Environment, sleep } from "../program-host.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
 import { repeat, topicOf } from "../schedule.ts";
-import { Send } from "../send.ts";
+import { ProgramSend } from "../send.ts";
 import type { ServedRecords } from "../served-records.ts";
 import {
   CREATE_TOPIC,
   INIT_PRODUCER,
-  type Step,
   SUBJECTS,
-  type Subject,
   type Tool,
+  type ToolStep,
+  type ToolSubject,
   VISIBLE_CHANGES,
   ZOMBIE_COMMITS,
 } from "./tool-requests.ts";
@@ -26,7 +26,7 @@ const TIMEOUT_MS = 2500;
 const WAIT_MS = 150;
 
 /** A tool that knows nothing yet. `id` is its number in the history. */
-export function toolOf(environment: Environment, id: number, served: ServedRecords): Tool {
+export function toolOf(environment: ProgramEnvironment, id: number, served: ServedRecords): Tool {
   const [{ prng }, name] = [environment, `tool-${id}`];
   const producer = { producerId: 1, producerEpoch: 0 };
   return {
@@ -36,13 +36,18 @@ export function toolOf(environment: Environment, id: number, served: ServedRecor
     newSend: (partition) => {
       // The tool relies on no earlier offset or sequence, so a restored cluster may serve it.
       environment.context.history.beginAnew(id);
-      return new Send(environment, served, id, { topic: name, partition, count: 2, bytes: 16 });
+      return new ProgramSend(environment, served, id, {
+        topic: name,
+        partition,
+        count: 2,
+        bytes: 16,
+      });
     },
   };
 }
 
 export class KafkaAdmin {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-admin">;
   readonly #tool: Tool;
   readonly #requests: Promise<unknown>[] = [];
@@ -51,7 +56,7 @@ export class KafkaAdmin {
   #isActive = false;
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"kafka-admin">,
     id: number,
     served: ServedRecords,
@@ -96,11 +101,11 @@ export class KafkaAdmin {
     );
   }
 
-  async #sendInOrder(steps: readonly Step[], node: SimComputer | null): Promise<void> {
+  async #sendInOrder(steps: readonly ToolStep[], node: SimComputer | null): Promise<void> {
     for (const step of steps) await this.#send([step], node);
   }
 
-  async #examine({ changes, reads }: Subject): Promise<void> {
+  async #examine({ changes, reads }: ToolSubject): Promise<void> {
     const { prng } = this.#environment;
     const { name } = this.#tool;
     const topic = prng.pick([name, name, topicOf(this.#planned)]);
@@ -114,7 +119,7 @@ export class KafkaAdmin {
   }
 
   /** Each request has its own connection, so none waits for another. Null is any node. */
-  async #send(steps: readonly Step[], node: SimComputer | null): Promise<void> {
+  async #send(steps: readonly ToolStep[], node: SimComputer | null): Promise<void> {
     const { prng, context, dialKafka } = this.#environment;
     if (context.isClosing) return;
     const requests = steps.map(async ({ api, run }) => {

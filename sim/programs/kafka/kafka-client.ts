@@ -5,9 +5,9 @@ import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { NO_UUID } from "../../../src/api/kafka/protocol/schema.ts";
-import { type Environment, sleep } from "../program-host.ts";
-import { type KafkaSocket, since, type Versions } from "./kafka-socket.ts";
-import { type FetchRequest, type FetchResponse, RackFetches } from "./rack-fetches.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
+import { type KafkaSocket, since, type VersionRange } from "./kafka-socket.ts";
+import { type FetchResponse, type RackFetch, RackFetches } from "./rack-fetches.ts";
 
 const BACKOFF_MS = 40;
 const WITH_IDS = since(10);
@@ -19,7 +19,7 @@ export class KafkaClient {
   leaderEpoch = -1;
   brokerCount = 0;
   topicId: string = NO_UUID;
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #topic: string;
   /** Null in plans without racks. */
   readonly #rack: RackFetches | null;
@@ -27,7 +27,7 @@ export class KafkaClient {
   /** Concurrent requests share it. */
   #search: Promise<KafkaSocket | null> | null = null;
 
-  constructor(environment: Environment, topic: string) {
+  constructor(environment: ProgramEnvironment, topic: string) {
     this.#environment = environment;
     this.#topic = topic;
     const { racks = [] } = environment.stage.plan;
@@ -78,8 +78,8 @@ export class KafkaClient {
   /** With a rack, the response may lack partitions, or name another broker instead of records. */
   fetch(
     leader: KafkaSocket,
-    request: FetchRequest,
-    versions: Versions,
+    request: RackFetch,
+    versions: VersionRange,
   ): Promise<FetchResponse | null> {
     return (
       this.#rack?.send(leader, request, versions) ??

@@ -22,7 +22,7 @@ import {
 import type { DecodedOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { decodeTopicLists, encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import { type Environment, sleep } from "../program-host.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
 import { repeat, report, topicOf } from "../schedule.ts";
 import { KafkaClient } from "./kafka-client.ts";
 import { ANY_VERSION, type KafkaSocket, since } from "./kafka-socket.ts";
@@ -66,7 +66,7 @@ const NEW_PROCESS = {
 };
 
 export class KafkaGroup {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-group">;
   readonly #groupId: string;
   readonly #topic: string;
@@ -85,7 +85,7 @@ export class KafkaGroup {
   readonly #senders = new Map<string, string>();
   #isSettled = false;
 
-  constructor(environment: Environment, planned: ProgramOf<"kafka-group">, name: string) {
+  constructor(environment: ProgramEnvironment, planned: ProgramOf<"kafka-group">, name: string) {
     this.#environment = environment;
     this.#planned = planned;
     this.#groupId = name;

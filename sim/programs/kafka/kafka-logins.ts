@@ -18,7 +18,7 @@ import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import { RETRIES } from "../../checks/kafka/claims.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import type { NodeService } from "../node-service.ts";
-import { type Environment, sleep } from "../program-host.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
 import { OVER_TLS, REVOCATION_MS } from "../rights.ts";
 import { report, servicesOf, within } from "../schedule.ts";
 import type { ServedRecords } from "../served-records.ts";
@@ -70,7 +70,7 @@ const secretOf = (password: string): Buffer => createHash("sha256").update(passw
 const hmac = (key: Buffer, text: string): Buffer => createHmac("sha256", key).update(text).digest();
 
 export class KafkaLogins {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-logins">;
   readonly #tool: Tool;
   /** The processes that have accepted a login. Others may not know yet that the log has users. */
@@ -81,7 +81,7 @@ export class KafkaLogins {
   #isCertain = true;
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"kafka-logins">,
     id: number,
     served: ServedRecords,

@@ -4,17 +4,17 @@ import { SOLE_LISTENER } from "../../../src/api/kafka/broker/listener.ts";
 import { RETRIES } from "../../checks/kafka/claims.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import type { NodeService } from "../node-service.ts";
-import type { Environment } from "../program-host.ts";
+import type { ProgramEnvironment } from "../program-host.ts";
 import { repeat, report, servicesOf } from "../schedule.ts";
 import { KafkaSocket } from "./kafka-socket.ts";
-import { errorsIn, QUESTIONS, type Question } from "./operator-requests.ts";
+import { errorsIn, type KafkaQuestion, QUESTIONS } from "./operator-requests.ts";
 
 const QUESTIONS_EACH_TIME = 4;
 /** Rights can be changed only over TLS. */
 const SECURE = { ...SOLE_LISTENER, hasTls: true };
 
 export async function operate(
-  environment: Environment,
+  environment: ProgramEnvironment,
   planned: ProgramOf<"kafka-operator">,
 ): Promise<void> {
   const asked: Promise<void>[] = [];
@@ -30,7 +30,7 @@ export async function operate(
  * see it. Null if all are down.
  */
 export function dialAny(
-  environment: Environment,
+  environment: ProgramEnvironment,
   silent?: WeakSet<NodeService>,
 ): [KafkaSocket, NodeService] | null {
   const services = environment.prng.shuffled(servicesOf(environment));
@@ -40,7 +40,7 @@ export function dialAny(
   return [new KafkaSocket(service, parts, undefined, SECURE), service];
 }
 
-async function check(environment: Environment, question: Question): Promise<void> {
+async function check(environment: ProgramEnvironment, question: KafkaQuestion): Promise<void> {
   const { api, request, errors = [], versions, isTrue } = question;
   const [socket, service] = dialAny(environment) ?? [];
   const commits = environment.context.computers.map(({ raft }) => raft?.commitIndex ?? 0);

@@ -4,9 +4,9 @@
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import { type Environment, sleep } from "../program-host.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
 import { repeat, report, topicOf } from "../schedule.ts";
-import { Send } from "../send.ts";
+import { ProgramSend } from "../send.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
 import { ANY_VERSION, drawCompression, type KafkaSocket } from "./kafka-socket.ts";
@@ -25,7 +25,7 @@ const NOT_STORED: readonly number[] = [
 const OUT_OF_ORDER: readonly number[] = [ERROR.outOfOrderSequenceNumber, ERROR.unknownProducerId];
 
 interface Batch {
-  readonly send: Send;
+  readonly send: ProgramSend;
   readonly index: number;
   readonly records: readonly Uint8Array[];
 }
@@ -40,7 +40,7 @@ interface Attempt {
 const isPending = ({ send }: Batch): boolean => send.call.outcome === "pending";
 
 export class KafkaProducer {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-producer">;
   readonly #id: number;
   readonly #served: ServedRecords;
@@ -52,7 +52,7 @@ export class KafkaProducer {
   #codec = { compression: 0, versions: ANY_VERSION };
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"kafka-producer">,
     id: number,
     served: ServedRecords,
@@ -137,7 +137,7 @@ export class KafkaProducer {
     ];
     this.#sequences[partition] = sequence + count;
     const options = { topic, partition, count, bytes: 16, producerId, sequence };
-    const send = new Send(this.#environment, this.#served, this.#id, options);
+    const send = new ProgramSend(this.#environment, this.#served, this.#id, options);
     const producer = producerId === 0 ? {} : { producerId, epoch: 0, sequence };
     const records = send.kafkaBatch({ ...producer, compression: this.#codec.compression });
     return { send, index: partition, records };

@@ -17,7 +17,7 @@ import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import { type Environment, sleep } from "../program-host.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
 import { maybeReport, repeat, report, topicOf } from "../schedule.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
@@ -35,7 +35,7 @@ const RETRIED: readonly number[] = [
 ];
 
 export class KafkaReader {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: ProgramOf<"kafka-reader">;
   readonly #served: ServedRecords;
   readonly #topic: string;
@@ -46,7 +46,11 @@ export class KafkaReader {
   /** By partition. */
   readonly #next: number[] = [];
 
-  constructor(environment: Environment, planned: ProgramOf<"kafka-reader">, served: ServedRecords) {
+  constructor(
+    environment: ProgramEnvironment,
+    planned: ProgramOf<"kafka-reader">,
+    served: ServedRecords,
+  ) {
     this.#environment = environment;
     this.#planned = planned;
     this.#served = served;

@@ -16,9 +16,9 @@ import { concat } from "../../../src/core/base/encoding/bytes.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { COMPRESSION } from "../../../src/core/entries/kafka-batch.ts";
 import type { KafkaRequest } from "../../observe/observer.ts";
-import type { Observers } from "../../observe/observers.ts";
+import type { RunObservers } from "../../observe/observers.ts";
 import type { NodeService } from "../node-service.ts";
-import { type ChannelParts, Connection } from "../sim-channel.ts";
+import { type ChannelParts, SimConnection } from "../sim-channel.ts";
 import { usualVersionOf } from "./usual-version.ts";
 
 /** One response in this many is replaced by a reset, until the faults are over. */
@@ -28,16 +28,16 @@ const CONGESTED_EVERY = 5;
 const CONGESTION_MICROS = 3000;
 
 /** A request is sent in one of these versions, as far as its API has them. */
-export type Versions = readonly [first: number, last: number];
+export type VersionRange = readonly [first: number, last: number];
 
-export function since(first: number): Versions {
+export function since(first: number): VersionRange {
   return [first, Infinity];
 }
 
-export const ANY_VERSION: Versions = since(0);
+export const ANY_VERSION: VersionRange = since(0);
 
 /** A producer's codec, and the versions of Produce that allow it. */
-export function drawCompression(prng: Prng): { compression: number; versions: Versions } {
+export function drawCompression(prng: Prng): { compression: number; versions: VersionRange } {
   const compression = prng.pick([COMPRESSION.none, ...Object.values(COMPRESSION)]);
   return { compression, versions: since(compression === COMPRESSION.zstd ? 7 : 0) };
 }
@@ -45,7 +45,7 @@ export function drawCompression(prng: Prng): { compression: number; versions: Ve
 export class KafkaSocket {
   isOpen = true;
   readonly #parts: ChannelParts;
-  readonly #wire: Connection;
+  readonly #wire: SimConnection;
   readonly #broker: BrokerSide;
   readonly #arrived: (asked: KafkaRequest) => void;
   /** The requests that the broker has not answered, with their correlation ids. */
@@ -56,13 +56,13 @@ export class KafkaSocket {
   constructor(
     service: NodeService,
     parts: ChannelParts,
-    observers?: Observers,
+    observers?: RunObservers,
     listener?: Listener,
   ) {
     const { prng, loop, context } = parts;
     this.#parts = parts;
     this.#arrived = (asked) => observers?.notify("kafkaAsked", service.computer, asked);
-    this.#wire = new Connection(service, parts, () => this.close());
+    this.#wire = new SimConnection(service, parts, () => this.close());
     this.#broker = service.broker.accept(
       { host: "client", port: 0, subject: "root" },
       {
@@ -89,7 +89,7 @@ export class KafkaSocket {
     api: Of,
     request: GivenOf<Of["request"]>,
     timeoutMs = 1000,
-    versions: number | Versions = usualVersionOf(api),
+    versions: number | VersionRange = usualVersionOf(api),
   ): Promise<DecodedOf<Of["response"]> | null> {
     if (!this.isOpen) return null;
     const { prng, context } = this.#parts;

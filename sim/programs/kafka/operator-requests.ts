@@ -9,14 +9,14 @@ import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/sc
 import * as topics from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { ListTransactions } from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import { DEFAULT_TOPIC as name } from "../../../src/core/entries/topics.ts";
-import { ANY_VERSION, since, type Versions } from "./kafka-socket.ts";
+import { ANY_VERSION, since, type VersionRange } from "./kafka-socket.ts";
 
-export interface Question<Of extends Api = Api> {
+export interface KafkaQuestion<Of extends Api = Api> {
   readonly api: Of;
   readonly request: GivenOf<Of["request"]>;
   /** The errors in the response, in their order. */
   readonly errors?: readonly number[];
-  readonly versions?: Versions;
+  readonly versions?: VersionRange;
   /** A client without rights may ask it. */
   readonly isOpen?: true;
   /** Judges a response without errors. `commitIndex` is the highest when the request was sent. */
@@ -25,10 +25,10 @@ export interface Question<Of extends Api = Api> {
 
 function ask<Of extends Api>(
   api: Of,
-  request: Question<Of>["request"],
-  expected: Omit<Question<Of>, "api" | "request"> = {},
-): Question {
-  return { api, request, versions: ANY_VERSION, ...expected } as Question;
+  request: KafkaQuestion<Of>["request"],
+  expected: Omit<KafkaQuestion<Of>, "api" | "request"> = {},
+): KafkaQuestion {
+  return { api, request, versions: ANY_VERSION, ...expected } as KafkaQuestion;
 }
 
 const [TOPIC, BROKER, GROUP] = [2, 4, 32];
@@ -49,7 +49,7 @@ const SETTINGS = Object.entries({
   "remote.storage.enable": "false",
 }).map(([name, value]) => ({ name, value }));
 
-export const QUESTIONS: readonly Question[] = [
+export const QUESTIONS: readonly KafkaQuestion[] = [
   ...["kgo", "librdkafka"].map((clientSoftwareName) =>
     ask(
       ApiVersions,

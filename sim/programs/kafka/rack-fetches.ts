@@ -8,11 +8,11 @@ import { isFault } from "../../../src/core/base/faults.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { ANY_RACK } from "../../../src/core/base/kafka-addresses.ts";
 import type { TopicPlace } from "../../../src/core/entries/topics.ts";
-import type { Environment } from "../program-host.ts";
+import type { ProgramEnvironment } from "../program-host.ts";
 import { report } from "../schedule.ts";
-import type { KafkaSocket, Versions } from "./kafka-socket.ts";
+import type { KafkaSocket, VersionRange } from "./kafka-socket.ts";
 
-export type FetchRequest = GivenOf<(typeof Fetch)["request"]>;
+export type RackFetch = GivenOf<(typeof Fetch)["request"]>;
 export type FetchResponse = DecodedOf<(typeof Fetch)["response"]>;
 
 /** The manual promises that a follower has all records that are older than this. */
@@ -35,14 +35,14 @@ interface Partition {
 export class RackFetches {
   /** The addresses of the brokers by id, from metadata. */
   readonly brokers = new Map<number, string>();
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #rack: string;
   /** Like kafkajs, it stays with its broker after a broken connection. It never strays. */
   readonly #isLoyal: boolean;
   readonly #sockets = new Map<string, KafkaSocket | null>();
   readonly #partitions = new Map<string, Partition>();
 
-  constructor(environment: Environment, racks: readonly string[]) {
+  constructor(environment: ProgramEnvironment, racks: readonly string[]) {
     this.#environment = environment;
     this.#rack = environment.prng.pick([...racks.filter(Boolean), ANY_RACK]);
     this.#isLoyal = environment.prng.chance(1, 2);
@@ -51,8 +51,8 @@ export class RackFetches {
   /** Asks one broker, for those partitions of the request's only topic that are read there. */
   async send(
     leader: KafkaSocket,
-    request: FetchRequest,
-    [first, last]: Versions,
+    request: RackFetch,
+    [first, last]: VersionRange,
   ): Promise<FetchResponse | null> {
     const { prng, context, stage } = this.#environment;
     const [topic] = request.topics ?? [];

@@ -4,17 +4,17 @@
 import { GAP_MARKERS_SINCE } from "../../../src/api/kafka/broker/records/fetch.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
-import type { Environment } from "../program-host.ts";
+import type { ProgramEnvironment } from "../program-host.ts";
 import { report } from "../schedule.ts";
 import type { KafkaSocket } from "./kafka-socket.ts";
-import type { FetchRequest, FetchResponse } from "./rack-fetches.ts";
+import type { FetchResponse, RackFetch } from "./rack-fetches.ts";
 
 const SESSIONS_SINCE = 7;
 /** One fetch in this many leaves a partition out, until the faults are over. */
 const PAUSES_EVERY = 4;
 
 export class SessionFetches {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #version: number;
   /** A session ends with its connection. */
   #socket: KafkaSocket | null = null;
@@ -25,13 +25,13 @@ export class SessionFetches {
   /** What the broker has been told last, by partition. */
   #told = new Map<number, string>();
 
-  constructor(environment: Environment) {
+  constructor(environment: ProgramEnvironment) {
     this.#environment = environment;
     this.#version = environment.prng.between(SESSIONS_SINCE, Fetch.versions[1]);
   }
 
   /** The request has one topic. The response lacks the partitions without news. */
-  async send(socket: KafkaSocket, request: FetchRequest): Promise<FetchResponse | null> {
+  async send(socket: KafkaSocket, request: RackFetch): Promise<FetchResponse | null> {
     const { prng, context } = this.#environment;
     if (socket !== this.#socket || this.#id === 0) {
       [this.#socket, this.#id, this.#epoch] = [socket, 0, 0];

@@ -19,7 +19,7 @@ import * as topics from "../../../src/api/kafka/protocol/topic-apis.ts";
 import * as transactions from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
-import type { Send } from "../send.ts";
+import type { ProgramSend } from "../send.ts";
 
 /** What a tool knows when it makes a request. Much of it may be out of date. */
 export interface Tool {
@@ -33,7 +33,7 @@ export interface Tool {
   producer: { producerId: number; producerEpoch: number };
   /** Aborts the open transaction that it has seen last. */
   marker: NonNullable<GivenOf<typeof transactions.WriteTxnMarkers.request>["markers"]>[number];
-  newSend(partition: number): Send;
+  newSend(partition: number): ProgramSend;
 }
 
 /** Sends a request in the version that was drawn. Null: no response came. */
@@ -41,17 +41,17 @@ type Sender<Of extends Api> = (
   request: GivenOf<Of["request"]>,
 ) => Promise<DecodedOf<Of["response"]> | null>;
 
-export interface Step<Of extends Api = Api> {
+export interface ToolStep<Of extends Api = Api> {
   readonly api: Of;
   run(tool: Tool, send: Sender<Of>, version: number): Promise<unknown>;
 }
 
-export interface Subject {
-  readonly changes: readonly Step[];
-  readonly reads: readonly Step[];
+export interface ToolSubject {
+  readonly changes: readonly ToolStep[];
+  readonly reads: readonly ToolStep[];
 }
 
-function step<Of extends Api>(api: Of, run: Step<Of>["run"]): Step {
+function step<Of extends Api>(api: Of, run: ToolStep<Of>["run"]): ToolStep {
   return { api, run };
 }
 
@@ -77,7 +77,7 @@ const senderOf = ({ name, producer }: Tool) => ({
   ...producer,
 });
 
-export const CREATE_TOPIC: Step = step(topics.CreateTopics, (tool, send) => {
+export const CREATE_TOPIC: ToolStep = step(topics.CreateTopics, (tool, send) => {
   const topic = { name: tool.name, numPartitions: 1, replicationFactor: -1 };
   return send({ topics: [{ ...topic, configs: configsOf(tool) }] });
 });
@@ -93,13 +93,13 @@ const PRODUCE = step(records.Produce, async (tool, send) => {
   else batch.failed(NOT_STORED.includes(result?.errorCode ?? -1) ? "fail" : "unknown");
 });
 
-export const INIT_PRODUCER: Step = step(records.InitProducerId, async (tool, send) => {
+export const INIT_PRODUCER: ToolStep = step(records.InitProducerId, async (tool, send) => {
   const own = tool.prng.chance(1, 2) && tool.producer;
   const next = await send({ transactionalId: tool.name, transactionTimeoutMs: 400, ...own });
   if (next?.errorCode === ERROR.none) tool.producer = next;
 });
 
-const TOPICS: Subject = {
+const TOPICS: ToolSubject = {
   changes: [
     CREATE_TOPIC,
     CREATE_TOPIC,
@@ -133,7 +133,7 @@ const TOPICS: Subject = {
   ],
 };
 
-const RECORDS: Subject = {
+const RECORDS: ToolSubject = {
   changes: [
     PRODUCE,
     PRODUCE,
@@ -178,7 +178,7 @@ const FETCH_OFFSETS = step(groups.OffsetFetch, (tool, send) => {
   return send({ ...group, groups: [group], requireStable: tool.prng.chance(1, 2) });
 });
 
-const GROUPS: Subject = {
+const GROUPS: ToolSubject = {
   changes: [
     COMMIT,
     COMMIT,
@@ -208,7 +208,7 @@ const GROUPS: Subject = {
 
 const ADD_OFFSETS = step(transactions.AddOffsetsToTxn, (tool, send) => send(senderOf(tool)));
 
-const TRANSACTIONS: Subject = {
+const TRANSACTIONS: ToolSubject = {
   changes: [
     INIT_PRODUCER,
     step(transactions.AddPartitionsToTxn, (tool, send) => {
@@ -253,13 +253,13 @@ const TRANSACTIONS: Subject = {
   ],
 };
 
-export const SUBJECTS: readonly Subject[] = [TOPICS, RECORDS, GROUPS, TRANSACTIONS];
+export const SUBJECTS: readonly ToolSubject[] = [TOPICS, RECORDS, GROUPS, TRANSACTIONS];
 
 /** In this order, these change something that most reads show. */
-export const VISIBLE_CHANGES: readonly Step[] = [CREATE_TOPIC, COMMIT, PRODUCE, INIT_PRODUCER];
+export const VISIBLE_CHANGES: readonly ToolStep[] = [CREATE_TOPIC, COMMIT, PRODUCE, INIT_PRODUCER];
 
 /** In this order, these are the commits of a member that its group does not have. Nothing else is wrong. */
-export const ZOMBIE_COMMITS: readonly Step[] = [
+export const ZOMBIE_COMMITS: readonly ToolStep[] = [
   INIT_PRODUCER,
   ADD_OFFSETS,
   step(transactions.TxnOffsetCommit, (tool, send) =>

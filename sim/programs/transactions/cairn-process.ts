@@ -3,19 +3,19 @@
 import { CairnError, type GroupBatch } from "../../../src/client/client.ts";
 import { nameOf } from "../../clients/client-topics.ts";
 import { outcomeOf } from "../program-host.ts";
-import type { Line } from "../sim-channel.ts";
+import type { ProcessLine } from "../sim-channel.ts";
 import { noteRead } from "./readers.ts";
-import type { Arrival, Worker } from "./worker.ts";
+import type { SessionArrival, TransactionWorker } from "./worker.ts";
 
 const ABORT = new Error("the program aborts its transaction");
 
-export async function runCairnProcess(worker: Worker, nth: number): Promise<void> {
+export async function runCairnProcess(worker: TransactionWorker, nth: number): Promise<void> {
   const { environment, planned, group } = worker;
   const { prng } = environment;
   const sent: (() => void)[] = [];
   const delayed: (() => void)[] = [];
-  let arrival: Arrival | null = null;
-  const line: Line = {
+  let arrival: SessionArrival | null = null;
+  const line: ProcessLine = {
     cutUntil: 0,
     intercepts(path, send) {
       const isKept = arrival !== null && path.endsWith("EndTransaction");
@@ -99,7 +99,7 @@ export async function runCairnProcess(worker: Worker, nth: number): Promise<void
 }
 
 function noteBatch(
-  { environment, name }: Worker,
+  { environment, name }: TransactionWorker,
   { topic, partition, records }: GroupBatch,
 ): number[] {
   return noteRead(environment, name, { topic, partition, next: records[0]?.offset ?? 0 }, records);

@@ -15,16 +15,16 @@ import { encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts
 import { nameOf } from "../../clients/client-topics.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { KafkaClient } from "../kafka/kafka-client.ts";
-import { ANY_VERSION, type Versions } from "../kafka/kafka-socket.ts";
+import { ANY_VERSION, type VersionRange } from "../kafka/kafka-socket.ts";
 import { sleep } from "../program-host.ts";
 import { report } from "../schedule.ts";
-import type { Send } from "../send.ts";
-import { fetchCommitted, type Position } from "./readers.ts";
-import type { Session, Worker } from "./worker.ts";
+import type { ProgramSend } from "../send.ts";
+import { fetchCommitted, type ReaderPosition } from "./readers.ts";
+import type { TransactionWorker, WorkerSession } from "./worker.ts";
 
 const REQUEST_MS = 600;
 /** In version 2, these requests have their latest version. */
-const OLD_VERSIONS = new Map<Api, Versions>([
+const OLD_VERSIONS = new Map<Api, VersionRange>([
   [Produce, [0, 11]],
   // Earlier ones cannot raise an epoch without taking the id from a successor.
   [InitProducerId, [3, 4]],
@@ -56,8 +56,8 @@ const OUSTED: readonly number[] = [
   ERROR.fencedInstanceId,
 ];
 
-export class KafkaProcess implements Session {
-  readonly #worker: Worker;
+export class KafkaProcess implements WorkerSession {
+  readonly #worker: TransactionWorker;
   readonly #nth: number;
   readonly #isOld: boolean;
   readonly #input: string;
@@ -74,7 +74,7 @@ export class KafkaProcess implements Session {
   #hasFailed = false;
   #hasCrashed = false;
 
-  constructor(worker: Worker, nth: number, isOld: boolean) {
+  constructor(worker: TransactionWorker, nth: number, isOld: boolean) {
     const transactionalId = isOld || worker.group === null ? worker.name : `${worker.name}-${nth}`;
     this.#worker = worker;
     this.#nth = nth;
@@ -106,7 +106,7 @@ export class KafkaProcess implements Session {
     for (const repeat of this.#previous) void repeat();
   }
 
-  async append(send: Send): Promise<boolean> {
+  async append(send: ProgramSend): Promise<boolean> {
     const { topic: name, partition: index } = send;
     const { transactionalId, producerId, producerEpoch: epoch } = this.#sender;
     if (this.#isOld && !(await this.#addPartition(name, index))) return false;
@@ -198,7 +198,11 @@ export class KafkaProcess implements Session {
         group?.errorCode === ERROR.none ? group.topics[0]?.partitions[0] : undefined,
     );
     if (stored === null) return false;
-    const position: Position = { topic, partition, next: Math.max(0, stored.committedOffset) };
+    const position: ReaderPosition = {
+      topic,
+      partition,
+      next: Math.max(0, stored.committedOffset),
+    };
     // A response is also empty if the object store is slower than its wait.
     for (let from = -1; from < position.next || from < (position.stable ?? -1);) {
       from = position.next;
@@ -208,7 +212,10 @@ export class KafkaProcess implements Session {
     return true;
   }
 
-  async #transact(consumed: readonly RecordId[], position: Position | null): Promise<boolean> {
+  async #transact(
+    consumed: readonly RecordId[],
+    position: ReaderPosition | null,
+  ): Promise<boolean> {
     const transaction = this.#worker.begin(consumed);
     this.#previous = this.#sent.splice(0);
     // With the offset last, it may lose the partition after it has written its records.
@@ -238,7 +245,7 @@ export class KafkaProcess implements Session {
   }
 
   /** Other consumers ask for the offset while it is being committed. A checker judges the responses. */
-  async #askBeside({ topic, partition }: Position): Promise<void> {
+  async #askBeside({ topic, partition }: ReaderPosition): Promise<void> {
     const { environment, group } = this.#worker;
     const { context, prng, dialKafka } = environment;
     const leader = context.computers.find(({ raft }) => raft?.role === "leader");
@@ -250,7 +257,7 @@ export class KafkaProcess implements Session {
     }
   }
 
-  async #sendOffset(position: Position | null): Promise<boolean> {
+  async #sendOffset(position: ReaderPosition | null): Promise<boolean> {
     if (position === null) return true;
     const { topic: name, partition, next } = position;
     const sender = { ...this.#sender, groupId: this.#worker.group ?? "" };

@@ -4,13 +4,13 @@
 import { CairnError } from "../../../src/client/client.ts";
 import { nameOf } from "../../clients/client-topics.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import { type Environment, outcomeOf, sleep } from "../program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "../program-host.ts";
 import { repeat, report } from "../schedule.ts";
 
 const ROUNDS = 3;
 
 export async function abortListed(
-  parent: Environment,
+  parent: ProgramEnvironment,
   planned: ProgramOf<"transactions">,
 ): Promise<void> {
   const environment = { ...parent, prng: parent.prng.fork("listed aborts") };

@@ -12,14 +12,14 @@ import { nameOf } from "../../clients/client-topics.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import { KafkaClient } from "../kafka/kafka-client.ts";
 import { LATEST, offsetAt } from "../kafka/kafka-reader.ts";
-import { type Environment, outcomeOf, sleep } from "../program-host.ts";
+import { outcomeOf, type ProgramEnvironment, sleep } from "../program-host.ts";
 import { report } from "../schedule.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { runCairnProcess } from "./cairn-process.ts";
 import { KafkaProcess } from "./kafka-process.ts";
 import { abortListed } from "./listed-aborts.ts";
-import { fetchCommitted, noteRead, type Position, readCommitted } from "./readers.ts";
-import { Worker } from "./worker.ts";
+import { fetchCommitted, noteRead, type ReaderPosition, readCommitted } from "./readers.ts";
+import { TransactionWorker } from "./worker.ts";
 
 type Planned = ProgramOf<"transactions">;
 
@@ -31,19 +31,19 @@ const FIRST_CLIENT = 100_000;
 
 const PROCESSES = {
   cairn: runCairnProcess,
-  kafka: (worker: Worker, nth: number) => new KafkaProcess(worker, nth, true).run(),
-  "kafka-2": (worker: Worker, nth: number) => new KafkaProcess(worker, nth, false).run(),
+  kafka: (worker: TransactionWorker, nth: number) => new KafkaProcess(worker, nth, true).run(),
+  "kafka-2": (worker: TransactionWorker, nth: number) => new KafkaProcess(worker, nth, false).run(),
 };
 
 export class Pipeline {
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #planned: Planned;
   readonly #served: ServedRecords;
   readonly #kafka: KafkaClient;
   readonly #group: string;
   #workers = 0;
 
-  constructor(environment: Environment, planned: Planned, served: ServedRecords) {
+  constructor(environment: ProgramEnvironment, planned: Planned, served: ServedRecords) {
     this.#environment = environment;
     this.#planned = planned;
     this.#served = served;
@@ -83,10 +83,10 @@ export class Pipeline {
   #start(
     protocol: keyof typeof PROCESSES,
     group: string | null,
-  ): { worker: Worker; ended: Promise<void> } {
+  ): { worker: TransactionWorker; ended: Promise<void> } {
     const client = FIRST_CLIENT * (1 + this.#planned.topic) + this.#workers++;
     const name = `${protocol}-${group === null ? "writer" : "copier"}-${client}`;
-    const worker = new Worker(this.#environment, this.#planned, this.#served, {
+    const worker = new TransactionWorker(this.#environment, this.#planned, this.#served, {
       name,
       group,
       client,
@@ -94,7 +94,7 @@ export class Pipeline {
     return { worker, ended: worker.run(PROCESSES[protocol]) };
   }
 
-  #startOf(topic: number): Position[] {
+  #startOf(topic: number): ReaderPosition[] {
     return Array.from({ length: this.#planned.partitions }, (_, partition) => ({
       topic: nameOf(topic),
       partition,
@@ -139,7 +139,7 @@ export class Pipeline {
   }
 
   /** Waits until no transaction is open in a partition, and returns its end. */
-  async #stableEnd({ topic, partition }: Position): Promise<number> {
+  async #stableEnd({ topic, partition }: ReaderPosition): Promise<number> {
     for (let waitedMs = 0; ; await sleep(POLL_MS)) {
       const socket = await this.#kafka.leader();
       const end = socket && (await offsetAt(socket, topic, partition, LATEST));

@@ -10,14 +10,14 @@ import type { RecordId } from "../../clients/history.ts";
 import { recordIdOf } from "../../clients/sim-record.ts";
 import type { KafkaClient } from "../kafka/kafka-client.ts";
 import { batchesIn, EARLIEST, offsetAt } from "../kafka/kafka-reader.ts";
-import type { Environment } from "../program-host.ts";
+import type { ProgramEnvironment } from "../program-host.ts";
 import { report } from "../schedule.ts";
 
 const READ_COMMITTED = 1;
 const BY_NAME = [0, 12] as const;
 
 /** Where a reader continues in one partition. */
-export interface Position {
+export interface ReaderPosition {
   readonly topic: string;
   readonly partition: number;
   next: number;
@@ -27,9 +27,9 @@ export interface Position {
 
 /** Moves `position` to `end`, and returns the ids of the records. */
 export function noteRead(
-  environment: Environment,
+  environment: ProgramEnvironment,
   reader: string,
-  position: Position,
+  position: ReaderPosition,
   read: readonly ReadRecord[],
   end: number = (read.at(-1)?.offset ?? -1) + 1,
 ): RecordId[] {
@@ -55,9 +55,9 @@ export function noteRead(
 
 /** Reads the partitions of one topic with Cairn's client: until `signal`, or else to their ends. */
 export async function readCommitted(
-  environment: Environment,
+  environment: ProgramEnvironment,
   client: CairnClient,
-  positions: readonly Position[],
+  positions: readonly ReaderPosition[],
   signal?: AbortSignal,
 ): Promise<void> {
   const records = client.topic(positions[0]?.topic ?? "").read({
@@ -67,14 +67,16 @@ export async function readCommitted(
     follow: signal !== undefined,
   });
   for await (const record of records)
-    noteRead(environment, "a Cairn reader", positions[record.partition ?? 0] as Position, [record]);
+    noteRead(environment, "a Cairn reader", positions[record.partition ?? 0] as ReaderPosition, [
+      record,
+    ]);
 }
 
 /** One Fetch with read_committed. It drops only markers, because no aborted batch may arrive. */
 export async function fetchCommitted(
-  environment: Environment,
+  environment: ProgramEnvironment,
   client: KafkaClient,
-  position: Position,
+  position: ReaderPosition,
 ): Promise<RecordId[]> {
   const { topic, partition, next: fetchOffset } = position;
   const maxBytes = environment.prng.pick([1, 600, 100_000]);

@@ -4,10 +4,10 @@
 import { NEVER } from "../../../src/core/base/ids.ts";
 import { describeRecords } from "../../checks/history/client-log.ts";
 import { nameOf } from "../../clients/client-topics.ts";
-import type { RecordId, Transaction } from "../../clients/history.ts";
+import type { ClientTransaction, RecordId } from "../../clients/history.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
-import { type Environment, sleep } from "../program-host.ts";
-import { Send } from "../send.ts";
+import { type ProgramEnvironment, sleep } from "../program-host.ts";
+import { ProgramSend } from "../send.ts";
 import type { ServedRecords } from "../served-records.ts";
 
 /** A leader notices a timeout this much later. */
@@ -15,26 +15,26 @@ const LATE_MS = 700;
 /** Longer than the session of a copier. */
 const CUT_MS = 1400;
 
-export type Arrival = "at once" | "late" | "never";
+export type SessionArrival = "at once" | "late" | "never";
 
 /** What a process does for a transaction. */
-export interface Session {
+export interface WorkerSession {
   /** False if the transaction has to be aborted. */
-  append(send: Send): Promise<boolean>;
+  append(send: ProgramSend): Promise<boolean>;
   /** Copies of the previous transaction's requests arrive now. */
   repeatRequests(): void;
   /** The requests that end this transaction get no answer. They arrive at this time. */
-  interceptEnd?(arrival: Arrival): void;
+  interceptEnd?(arrival: SessionArrival): void;
   /** No message of the process arrives for this long. */
   cut?(ms: number): void;
   /** Whether another process has started with the same transactional id. */
   isFenced(): boolean;
 }
 
-export type Ending = "commit" | "abort" | "crash";
+export type SessionEnding = "commit" | "abort" | "crash";
 
-export class Worker {
-  readonly environment: Environment;
+export class TransactionWorker {
+  readonly environment: ProgramEnvironment;
   readonly planned: ProgramOf<"transactions">;
   readonly name: string;
   /** The group in which it consumes the input. Null: it writes the input. */
@@ -50,7 +50,7 @@ export class Worker {
   #startNext: () => void = () => undefined;
 
   constructor(
-    environment: Environment,
+    environment: ProgramEnvironment,
     planned: ProgramOf<"transactions">,
     served: ServedRecords,
     { name, group, client }: { name: string; group: string | null; client: number },
@@ -64,7 +64,7 @@ export class Worker {
   }
 
   /** Starts a process whenever the last one has ended, or seems dead. */
-  async run(start: (worker: Worker, nth: number) => Promise<void>): Promise<void> {
+  async run(start: (worker: TransactionWorker, nth: number) => Promise<void>): Promise<void> {
     const processes = this.#processes;
     while (await this.hasWork()) {
       const seemsDead = new Promise<void>((resolve) => {
@@ -96,9 +96,9 @@ export class Worker {
     return !this.done.signal.aborted;
   }
 
-  begin(consumed: readonly RecordId[]): Transaction {
+  begin(consumed: readonly RecordId[]): ClientTransaction {
     const { history } = this.environment.context;
-    const transaction: Transaction = {
+    const transaction: ClientTransaction = {
       producer: this.name,
       records: [],
       consumed,
@@ -115,7 +115,7 @@ export class Worker {
   }
 
   /** Adds a step of a transaction to the events of the run. */
-  note({ records }: Transaction, what: string): void {
+  note({ records }: ClientTransaction, what: string): void {
     const { note } = this.environment;
     if (note === undefined) return;
     const content = records.length === 0 ? "" : ` with ${describeRecords(records)}`;
@@ -123,7 +123,7 @@ export class Worker {
   }
 
   /** Appends twice to two topics, with a fault in between. Returns how the transaction must end. */
-  async fill(transaction: Transaction, session: Session): Promise<Ending> {
+  async fill(transaction: ClientTransaction, session: WorkerSession): Promise<SessionEnding> {
     const { context, prng, stage } = this.environment;
     const { faults, timeoutMs } = this.planned;
     if (!(await this.#append(transaction, session))) return "abort";
@@ -146,12 +146,12 @@ export class Worker {
     return "commit";
   }
 
-  async #append(transaction: Transaction, session: Session): Promise<boolean> {
+  async #append(transaction: ClientTransaction, session: WorkerSession): Promise<boolean> {
     const { environment } = this;
     const { topic: input, output, shared, partitions, bytes } = this.planned;
     if (session.isFenced()) transaction.fencedAfter ??= transaction.records.length;
     const appends = [this.group === null ? input : output, shared].map(async (topic) => {
-      const send = new Send(environment, this.#served, this.#client, {
+      const send = new ProgramSend(environment, this.#served, this.#client, {
         topic: nameOf(topic),
         partition: environment.prng.below(partitions),
         count: environment.prng.between(1, 3),

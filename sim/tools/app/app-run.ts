@@ -6,17 +6,17 @@ import type { Notice } from "../../../src/core/base/notice.ts";
 import { IS_SIMULATED } from "../../../src/embedded/real-time.ts";
 import { safetyCheckersFor } from "../../checks/checkers.ts";
 import { GroundTruth } from "../../checks/ground-truth.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../cluster/requests.ts";
 import type { Computer, Observer } from "../../observe/observer.ts";
 import { describeViolation } from "../../observe/report.ts";
-import { type Environment, ProgramHost, sleep } from "../../programs/program-host.ts";
+import { type ProgramEnvironment, ProgramHost, sleep } from "../../programs/program-host.ts";
 import { prepareRun, type RunReport } from "../../run.ts";
 import { AppMachines, MACHINE_PROPERTY } from "./app-machines.ts";
 import { type RunSettings, replayCallOf } from "./app-options.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
 import type { App } from "./app-tools.ts";
 import { watchHandlerErrors } from "./handler-errors.ts";
-import { CURRENT, type Phase } from "./process.ts";
+import { CURRENT, type ProcessPhase } from "./process.ts";
 import { provideConsole } from "./runtime/app-console.ts";
 import { provideCrypto } from "./runtime/app-crypto.ts";
 import { provideFetch } from "./runtime/app-fetch.ts";
@@ -25,15 +25,15 @@ import { provideProcess } from "./runtime/process-object.ts";
 import { watchRealResources } from "./runtime/real-resources.ts";
 import { prepareSpinWatch, watchSpins } from "./runtime/spin-watch.ts";
 import { provideVitestTimers } from "./runtime/vitest-timers.ts";
-import { Story } from "./story/story.ts";
+import { AppStory } from "./story/story.ts";
 import { Traffic } from "./story/traffic.ts";
-import { type Failure, Supervisor } from "./supervisor.ts";
+import { type AppBreakage, AppSupervisor } from "./supervisor.ts";
 import type { SweptFault, Visit } from "./visits.ts";
 
-export interface Outcome
+export interface AppOutcome
   extends Readonly<
     Pick<
-      Supervisor,
+      AppSupervisor,
       | "services"
       | "usesCluster"
       | "endsInFault"
@@ -43,11 +43,11 @@ export interface Outcome
     >
   > {
   readonly plan: AppPlan;
-  readonly story: Story;
+  readonly story: AppStory;
   readonly report: RunReport;
   readonly struck: readonly AppFault[];
   readonly visits: readonly Visit[];
-  readonly phases: ReadonlyMap<string, readonly Phase[]>;
+  readonly phases: ReadonlyMap<string, readonly ProcessPhase[]>;
   /** How long the program has run. */
   readonly endMs: number;
   /** When the last fault ended; null if the program ended first. */
@@ -56,11 +56,11 @@ export interface Outcome
   readonly isMachineIdle: boolean;
   /** What may be wrong with its state machine, but could not be checked. */
   readonly machineDoubts: readonly string[];
-  readonly failure: Failure | null;
+  readonly failure: AppBreakage | null;
 }
 
 interface RuntimeParts {
-  readonly story: Story;
+  readonly story: AppStory;
   readonly machines: AppMachines | null;
   readonly settings: RunSettings;
   readonly fetchBefore: typeof fetch;
@@ -70,7 +70,7 @@ interface RuntimeParts {
 class AppHost extends ProgramHost {
   traffic: Traffic | null = null;
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     this.traffic?.offered(CURRENT.getStore(), node, request);
   }
 
@@ -78,7 +78,7 @@ class AppHost extends ProgramHost {
     this.traffic?.tellLostAnswers();
   }
 
-  override answered(node: Computer, answer: Answer): void {
+  override answered(node: Computer, answer: ShortAnswer): void {
     CURRENT.run(this.traffic?.answered(answer), () => super.answered(node, answer));
   }
 }
@@ -88,17 +88,17 @@ export async function runApp(
   app: App,
   settings: RunSettings,
   observers: readonly Observer[] = [],
-): Promise<Outcome> {
-  let failure: Failure | null = null;
+): Promise<AppOutcome> {
+  let failure: AppBreakage | null = null;
   // It stays undefined if a state machine throws before the program begins.
-  let started: Supervisor | undefined;
+  let started: AppSupervisor | undefined;
   const clusterPlan = clusterPlanOf(plan);
   const machines =
     settings.own.machine === undefined ? null : new AppMachines(settings.own, clusterPlan.nodes);
   const fetchBefore = globalThis.fetch;
-  const program = async (environment: Environment): Promise<void> => {
+  const program = async (environment: ProgramEnvironment): Promise<void> => {
     const { loop } = environment;
-    const supervisor = new Supervisor(world, environment, story, machines);
+    const supervisor = new AppSupervisor(world, environment, story, machines);
     const { strikes } = supervisor;
     started = supervisor;
     strikes.sawTimeout(settings.longestTimeoutMs);
@@ -148,7 +148,7 @@ export async function runApp(
   const checkers = settings.checksCluster ? safetyCheckersFor(clusterPlan) : [];
   const committed = checkers.find((checker) => checker instanceof GroundTruth)?.committed ?? null;
   const { world, reportOf } = prepareRun(clusterPlan, all, machines, null, () => checkers);
-  const story = new Story(world);
+  const story = new AppStory(world);
   prepareSpinWatch();
   const verdict = await host.run(world).finally(() => CURRENT.disable());
   assert(verdict !== null, "a run ends with a verdict");
@@ -156,10 +156,10 @@ export async function runApp(
 }
 
 function outcomeOf(
-  { plan, story, report, failure }: Pick<Outcome, "plan" | "story" | "report" | "failure">,
-  started: Supervisor | undefined,
+  { plan, story, report, failure }: Pick<AppOutcome, "plan" | "story" | "report" | "failure">,
+  started: AppSupervisor | undefined,
   machines: AppMachines | null,
-): Outcome {
+): AppOutcome {
   const struck = started?.strikes.struck ?? new Map<SweptFault, AppFault>();
   // A fault of a sweep that has missed only delays `healed`. So does one that waits for too many visits.
   const plain = ({ only, ...fault }: SweptFault): AppFault =>
@@ -187,8 +187,8 @@ function outcomeOf(
 
 /** Replaces what a program uses of Node.js, until the run ends. */
 function provideRuntime(
-  { loop, prng }: Environment,
-  supervisor: Supervisor,
+  { loop, prng }: ProgramEnvironment,
+  supervisor: AppSupervisor,
   { story, machines, settings, fetchBefore }: RuntimeParts,
 ): void {
   provideTimers(
@@ -209,7 +209,7 @@ function provideRuntime(
   syncBuiltinESMExports();
 }
 
-function failureOfCluster(report: RunReport): Failure | null {
+function failureOfCluster(report: RunReport): AppBreakage | null {
   if (report.violation === null) return null;
   // A node has thrown, or a timer that belongs to no process.
   if (report.verdict === "crash")

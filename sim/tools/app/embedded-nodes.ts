@@ -8,33 +8,33 @@ import { EmbeddedNode } from "../../../src/embedded/embedded-node.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { NodeService } from "../../programs/node-service.ts";
-import type { Environment } from "../../programs/program-host.ts";
-import type { Line } from "../../programs/sim-channel.ts";
+import type { ProgramEnvironment } from "../../programs/program-host.ts";
+import type { ProcessLine } from "../../programs/sim-channel.ts";
 import type { Until } from "../../scripts/waits.ts";
 import type { World } from "../../world.ts";
 import type { AppMachines } from "./app-machines.ts";
-import type { Process } from "./process.ts";
+import type { AppProcess } from "./process.ts";
 
 export interface EmbeddingPorts {
   readonly until: Until;
   /** Adds a line to the story. */
   tell(line: string): void;
-  isSpawned(process: Process): boolean;
+  isSpawned(process: AppProcess): boolean;
   /** Ends a spawned process, which then starts again. */
-  crash(process: Process, why: string): void;
+  crash(process: AppProcess, why: string): void;
 }
 
 /** One life of a node in one life of a process. */
 interface Embedding {
   readonly computer: SimComputer;
-  readonly process: Process;
+  readonly process: AppProcess;
   readonly node: EmbeddedNode;
   end(how: Stopped): void;
 }
 
 export class EmbeddedNodes {
   readonly #world: World;
-  readonly #environment: Environment;
+  readonly #environment: ProgramEnvironment;
   readonly #machines: AppMachines | null;
   readonly #ports: EmbeddingPorts;
   readonly #embeddings = new Set<Embedding>();
@@ -43,7 +43,7 @@ export class EmbeddedNodes {
 
   constructor(
     world: World,
-    environment: Environment,
+    environment: ProgramEnvironment,
     machines: AppMachines | null,
     ports: EmbeddingPorts,
   ) {
@@ -54,7 +54,7 @@ export class EmbeddedNodes {
   }
 
   /** Resolves when the node serves. A process gets the same object until the node ends. */
-  async embed(name: string, process: Process | undefined): Promise<EmbeddedNode> {
+  async embed(name: string, process: AppProcess | undefined): Promise<EmbeddedNode> {
     const { computers, timeline } = this.#world.datacenter;
     const computer = computers.find((each) => each.name === name);
     if (computer === undefined) {
@@ -103,7 +103,7 @@ export class EmbeddedNodes {
     return [...this.#embeddings].filter((each) => each.computer === computer);
   }
 
-  #open(computer: SimComputer, process: Process): Embedding {
+  #open(computer: SimComputer, process: AppProcess): Embedding {
     const { connect, loop, partsFor } = this.#environment;
     const host = computer.host as NodeHost;
     const service = partsFor(computer.address).findService() as NodeService;
@@ -138,7 +138,7 @@ export class EmbeddedNodes {
   }
 
   /** The process's line, which also waits while the node is frozen, and has the node's partitions. */
-  #lineOf(service: NodeService, process: Process): Line {
+  #lineOf(service: NodeService, process: AppProcess): ProcessLine {
     const { network, computers } = this.#world.datacenter;
     const { name: own } = service.computer;
     const isCut = (name: string): boolean =>
@@ -166,7 +166,7 @@ export class EmbeddedNodes {
 }
 
 /** False if the node ends first. A process that has died hears nothing. */
-function catchUp(service: NodeService, process: Process): Promise<boolean> {
+function catchUp(service: NodeService, process: AppProcess): Promise<boolean> {
   if (!service.isUp) return Promise.resolve(false);
   return new Promise((resolve) => {
     const settle = (hasCaughtUp = false): void => {

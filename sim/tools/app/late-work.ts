@@ -2,7 +2,7 @@
 // faults may have missed by chance, or the test may have drawn an empty input for that run.
 
 import { strikesCluster } from "./app-plan.ts";
-import type { Outcome } from "./app-run.ts";
+import type { AppOutcome } from "./app-run.ts";
 import type { App } from "./app-tools.ts";
 import type { Visit } from "./visits.ts";
 
@@ -15,7 +15,7 @@ export const LATE_WORK =
   "The first append, commit or mark came after the last fault. Begin the work at once, and await `healed` only before you check the result. If the faults are meant for other work, put a `mark` before it.";
 
 /** When the program first did more than to connect, create topics and join groups. */
-export function firstWorkMs({ plan, visits }: Outcome): number | null {
+export function firstWorkMs({ plan, visits }: AppOutcome): number | null {
   // A process's own timer may stand for a call to a database, which faults of the cluster never meet.
   const countsTimers = !plan.faults.every(strikesCluster);
   const isWork = ({ point, site, isTarget }: Visit): boolean =>
@@ -36,7 +36,7 @@ export class LateWork {
     return this.runs > 0 && !this.wasInTime;
   }
 
-  add(outcome: Outcome): void {
+  add(outcome: AppOutcome): void {
     const { plan, healedAtMs, hasScriptedFaults } = outcome;
     const workMs = firstWorkMs(outcome);
     if (plan.faults.length === 0 || workMs === null) return;
@@ -59,7 +59,7 @@ export class PropertyRuns {
     return runs;
   }
 
-  add(outcome: Outcome): void {
+  add(outcome: AppOutcome): void {
     if (hasTarget(outcome) || outcome.hasScriptedFaults) {
       this.#hadTarget = true;
       this.late.add(outcome);
@@ -77,6 +77,6 @@ export class PropertyRuns {
   }
 }
 
-export function hasTarget({ plan, services }: Outcome): boolean {
+export function hasTarget({ plan, services }: AppOutcome): boolean {
   return services.length > 0 || plan.faults.some(strikesCluster);
 }

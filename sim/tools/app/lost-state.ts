@@ -4,13 +4,13 @@
 
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
-import { type Applied, type MachineClock, STEP_MS, sampleOf } from "./machine-clock.ts";
-import { type Field, fieldsOf } from "./machine-fields.ts";
+import { type AppliedStep, type MachineClock, STEP_MS, sampleOf } from "./machine-clock.ts";
+import { fieldsOf, type MachineField } from "./machine-fields.ts";
 
 export interface LossParts {
   make(): StateMachine;
   readonly clock: MachineClock;
-  readonly log: readonly Applied[];
+  readonly log: readonly AppliedStep[];
   /** The fields that need not be restored. */
   readonly caches: readonly string[];
 }
@@ -18,8 +18,8 @@ export interface LossParts {
 interface Loss {
   readonly path: string;
   readonly records: string;
-  readonly kept: Field;
-  readonly restored: Field | undefined;
+  readonly kept: MachineField;
+  readonly restored: MachineField | undefined;
   readonly snapshot: Uint8Array;
 }
 
@@ -55,7 +55,7 @@ function replay({ make, clock, log, caches }: LossParts): string | null {
     // `snapshot` may change a machine, as when it keeps its result.
     for (const each of [copy, later]) each.snapshot();
     const copied = fieldsOf(copy);
-    let laterFields: ReadonlyMap<string, Field> | undefined;
+    let laterFields: ReadonlyMap<string, MachineField> | undefined;
     for (const [path, kept] of fieldsOf(machine)) {
       const restored = copied.get(path);
       if (isCache(path) || [restored?.text, empty.get(path)?.text].includes(kept.text)) continue;

@@ -18,7 +18,7 @@ const SHIFTS_MS = [-1, 1, 2, 3].map((steps) => steps * STEP_MS);
 const SHOWN_BYTES = 300;
 
 /** One call of `apply`. */
-export interface Applied {
+export interface AppliedStep {
   readonly args: readonly [EntryHead, FrozenBytes, Place | undefined];
   /** In words. */
   readonly records: string;
@@ -26,7 +26,7 @@ export interface Applied {
   readonly isCompared: boolean;
 }
 
-export interface Sample {
+export interface SnapshotSample {
   readonly crc: number;
   readonly excerpt: string;
 }
@@ -40,12 +40,12 @@ export interface ClockVerdict {
 
 interface ReplayParts {
   make(): StateMachine;
-  readonly log: readonly Applied[];
+  readonly log: readonly AppliedStep[];
   /** Equal states may have different snapshots, so `snapshot` may note when it was called. */
   readonly mayStampSnapshots: boolean;
 }
 
-type Replay = (Sample & { readonly records: string })[];
+type Replay = (SnapshotSample & { readonly records: string })[];
 
 /** Notices and moves the program's clocks while a machine's code runs. */
 export class MachineClock {
@@ -99,7 +99,7 @@ export class MachineClock {
       samples.push({ ...sampleOf(snapshot), records });
       return snapshot;
     };
-    const step = ({ args, records, isCompared }: Applied): void => {
+    const step = ({ args, records, isCompared }: AppliedStep): void => {
       machine ??= make();
       machine.apply(...args);
       if (!isCompared && records !== log.at(-1)?.records) return;
@@ -124,7 +124,7 @@ function firstDifference(one: Replay, other: Replay): number {
   return one.findIndex(({ crc }, at) => crc !== other[at]?.crc);
 }
 
-export function sampleOf(snapshot: Uint8Array): Sample {
+export function sampleOf(snapshot: Uint8Array): SnapshotSample {
   const start = Buffer.from(snapshot.subarray(0, SHOWN_BYTES));
   const shown = start.toString(start.some((byte) => byte < 9) ? "hex" : "utf8");
   const excerpt = snapshot.length > SHOWN_BYTES ? `${shown}… (${snapshot.length} bytes)` : shown;

@@ -5,7 +5,7 @@ import type { Runtime } from "node:inspector";
 import { inspect, types } from "node:util";
 import { runInThisContext } from "node:vm";
 
-export interface Field {
+export interface MachineField {
   /** Equal for equal values. */
   readonly text: string;
   /** For people. Call it before the machine changes. */
@@ -19,8 +19,8 @@ const SHOWN = { breakLength: Infinity, compact: true, maxArrayLength: 10, maxStr
 const HOLDER = "__cairnlogInspected";
 
 /** By their paths, such as `stock.#counts`. A collection is one field. */
-export function fieldsOf(machine: object): Map<string, Field> {
-  const fields = new Map<string, Field>();
+export function fieldsOf(machine: object): Map<string, MachineField> {
+  const fields = new Map<string, MachineField>();
   const seen = new Set([machine]);
   const add = (owner: object, above: readonly string[]): void => {
     for (const [name, value] of [...dataOf(owner), ...privateFieldsOf(owner)].filter(isState)) {

@@ -6,12 +6,12 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { EventEmitter } from "node:events";
 
 import type { EventLoop } from "../../programs/event-loop.ts";
-import type { Line } from "../../programs/sim-channel.ts";
+import type { ProcessLine } from "../../programs/sim-channel.ts";
 import { type AppPoint, isTimer } from "./app-plan.ts";
 import { pointBefore } from "./requests.ts";
 
 /** The process whose code is running, or for which a server works. */
-export const CURRENT: AsyncLocalStorage<Process | undefined> = new AsyncLocalStorage();
+export const CURRENT: AsyncLocalStorage<AppProcess | undefined> = new AsyncLocalStorage();
 
 /** Passes tasks on in order, or holds them back. */
 class Gate {
@@ -52,7 +52,7 @@ class Gate {
 }
 
 /** A stretch of time in the picture of a process. */
-export interface Phase {
+export interface ProcessPhase {
   readonly kind: "life" | "owner" | "frozen" | "cut" | "stalled";
   readonly what: string;
   readonly fromMs: number;
@@ -69,12 +69,12 @@ export interface ProcessPorts {
   /** Whether a script has separated the process from this node. */
   isCutFrom(node: string): boolean;
   /** A fault may strike the process before this returns. */
-  reached(process: Process, point: AppPoint, site?: string): void;
+  reached(process: AppProcess, point: AppPoint, site?: string): void;
   /** A timer's callback or another listener has thrown. */
-  threw(process: Process, error: unknown): void;
+  threw(process: AppProcess, error: unknown): void;
 }
 
-export class Process implements Line {
+export class AppProcess implements ProcessLine {
   cutUntil = 0;
   brokenUntil = 0;
   /** A fault has outlasted its timeouts, so its clients may give up. */
@@ -83,7 +83,7 @@ export class Process implements Line {
   hasReturned = false;
   /** When it last did more than the housekeeping of clients. Returning and leaving a group reset it. */
   workedAtMs: number | null = null;
-  readonly phases: Phase[] = [];
+  readonly phases: ProcessPhase[] = [];
   readonly name: string;
   readonly everything: Gate;
   readonly answers: Gate;
@@ -113,13 +113,13 @@ export class Process implements Line {
     return !this.everything.isOpen || this.isIn("cut");
   }
 
-  isIn(kind: Phase["kind"]): boolean {
+  isIn(kind: ProcessPhase["kind"]): boolean {
     return this.phases.some((phase) => phase.kind === kind && phase.toMs === undefined);
   }
 
   /** Returns the function that ends the phase. */
-  begin(kind: Phase["kind"], what: string): () => void {
-    const phase: Phase = { kind, what, fromMs: this.#ports.nowMs() };
+  begin(kind: ProcessPhase["kind"], what: string): () => void {
+    const phase: ProcessPhase = { kind, what, fromMs: this.#ports.nowMs() };
     this.phases.push(phase);
     return () => {
       phase.toMs ??= this.#ports.nowMs();

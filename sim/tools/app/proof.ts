@@ -3,18 +3,18 @@
 
 import { warnOfWeakTest } from "../warnings.ts";
 import { type AppFault, strikesCluster } from "./app-plan.ts";
-import type { Outcome } from "./app-run.ts";
+import type { AppOutcome } from "./app-run.ts";
 import { firstWorkMs, hasTarget, ONLY_SPAWNED } from "./late-work.ts";
 import { AIM_MS } from "./strikes.ts";
 
 const POINTS_SHOWN = 20;
 
-export function missedIn({ plan, struck }: Outcome): AppFault[] {
+export function missedIn({ plan, struck }: AppOutcome): AppFault[] {
   return plan.faults.filter((fault) => !struck.includes(fault));
 }
 
 /** Why the run proves nothing; null if it proves something. */
-export function whyUnproven(outcome: Outcome): string | null {
+export function whyUnproven(outcome: AppOutcome): string | null {
   const { plan, struck, isMachineIdle } = outcome;
   if (plan.mayMiss === true && struck.length > 0) return null;
   if (isMachineIdle)
@@ -28,18 +28,18 @@ export function whyUnproven(outcome: Outcome): string | null {
 }
 
 /** Warns of bugs that a run cannot see, whatever its faults. */
-export function warnOfBlindness({ machineDoubts }: Outcome): void {
+export function warnOfBlindness({ machineDoubts }: AppOutcome): void {
   for (const doubt of machineDoubts) warnOfWeakTest(doubt);
 }
 
 /** A process that was struck may have begun late for that reason. */
-function worksOnlyWhenHealed(outcome: Outcome): boolean {
+function worksOnlyWhenHealed(outcome: AppOutcome): boolean {
   const { awaitedHealingMs, struck } = outcome;
   if (awaitedHealingMs === null || !struck.every(strikesCluster)) return false;
   return (firstWorkMs(outcome) ?? -1) >= awaitedHealingMs;
 }
 
-export function warnOfGaps(outcome: Outcome): void {
+export function warnOfGaps(outcome: AppOutcome): void {
   const { plan, services, visits, struck } = outcome;
   warnOfBlindness(outcome);
   if (plan.mayMiss !== true) {
@@ -66,7 +66,7 @@ export function warnOfGaps(outcome: Outcome): void {
 }
 
 /** What the program has offered to the faults. */
-function describeReach({ services, visits, endMs }: Outcome): string[] {
+function describeReach({ services, visits, endMs }: AppOutcome): string[] {
   const times = new Map<string, number[]>();
   for (const { process, point, site, ms } of visits) {
     const name = `${process}: ${point}${point === "mark" ? ` "${site}"` : ""}`;

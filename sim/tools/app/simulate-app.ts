@@ -6,7 +6,7 @@ import type { MarkCounts } from "../../observe/coverage-marks.ts";
 import { warnOfWeakTest } from "../warnings.ts";
 import { APP_OPTIONS, type AppOptions, type RunSettings, settingsOf } from "./app-options.ts";
 import { type AppFault, type AppPlan, type AppPlanDraft, appPlanOf } from "./app-plan.ts";
-import { type Outcome, runApp } from "./app-run.ts";
+import { type AppOutcome, runApp } from "./app-run.ts";
 import type { App } from "./app-tools.ts";
 import { PropertyRuns } from "./late-work.ts";
 import { missedIn, warnOfGaps, whyUnproven } from "./proof.ts";
@@ -63,7 +63,7 @@ export async function runAndDraw(
   app: App,
   settings: RunSettings,
   file?: string,
-): Promise<Outcome> {
+): Promise<AppOutcome> {
   if (file === undefined) return runApp(plan, app, settings);
   const drawing = new AppDrawing();
   const outcome = await runApp(plan, app, settings, drawing.observers);
@@ -73,7 +73,7 @@ export async function runAndDraw(
 
 /** Throws an AppFailure if the run has failed or proves nothing, or if a second one differs. */
 export async function judge(
-  first: Outcome,
+  first: AppOutcome,
   app: App,
   options: AppOptions,
   run?: number,
@@ -99,7 +99,7 @@ export async function judge(
   if (cause !== null) throw failureOf(first, { code: "proves-nothing", cause }, options);
 }
 
-function firstDifference(first: Outcome, second: Outcome): string | null {
+function firstDifference(first: AppOutcome, second: AppOutcome): string | null {
   const [one = [], other = []] = [first, second].map(({ story, failure }) => [
     ...story.steps,
     failure === null ? "it passes" : `it fails as ${failure.code}`,

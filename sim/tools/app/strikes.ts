@@ -1,6 +1,6 @@
 // Begins each fault of a plan at its time or at its point, and ends it.
 
-import type { Target } from "../../plan/plan.ts";
+import type { FaultTarget } from "../../plan/plan.ts";
 import type { EventLoop } from "../../programs/event-loop.ts";
 import { nameOf } from "../../world/server.ts";
 import type { World } from "../../world.ts";
@@ -13,19 +13,19 @@ import {
   POINTS,
   strikesCluster,
 } from "./app-plan.ts";
-import { CURRENT, type Process } from "./process.ts";
-import type { Story } from "./story/story.ts";
+import { type AppProcess, CURRENT } from "./process.ts";
+import type { AppStory } from "./story/story.ts";
 import { isCounted, type SweptFault, type Visit } from "./visits.ts";
 
 /** The processes that faults can strike. */
 export interface Targets {
   /** By its name, or the nth that was spawned, modulo their number; null if it does not run. */
-  find(which: string | number): Process | null;
-  has(process: Process): boolean;
+  find(which: string | number): AppProcess | null;
+  has(process: AppProcess): boolean;
   /** Returns the function that starts it again. */
-  crash(process: Process): () => void;
+  crash(process: AppProcess): () => void;
   /** Sends SIGTERM. Once the process has ended, `down` gets the function that starts it again. */
-  deploy(process: Process, down: (start: () => void) => void): void;
+  deploy(process: AppProcess, down: (start: () => void) => void): void;
 }
 
 interface Aimed {
@@ -42,7 +42,7 @@ export const RESTART_MS = 100;
 /** A longer timeout means "for ever", which no fault can outlast. */
 const TIMEOUT_MS_MAX = 15 * 60_000;
 
-export class Strikes {
+export class AppStrikes {
   /** The faults that have found a target, each with the form in which a plan repeats it. */
   readonly struck: Map<SweptFault, AppFault> = new Map();
   readonly visits: Visit[] = [];
@@ -52,7 +52,7 @@ export class Strikes {
   healedAtMs: number | null = null;
   readonly #world: World;
   readonly #loop: EventLoop;
-  readonly #story: Story;
+  readonly #story: AppStory;
   readonly #targets: Targets;
   readonly #aimed = new Set<Aimed>();
   #timeoutMs = 0;
@@ -62,7 +62,7 @@ export class Strikes {
   #unfinished = 0;
   #heal: () => void = () => undefined;
 
-  constructor(world: World, loop: EventLoop, story: Story, targets: Targets) {
+  constructor(world: World, loop: EventLoop, story: AppStory, targets: Targets) {
     this.#world = world;
     this.#loop = loop;
     this.#story = story;
@@ -103,7 +103,7 @@ export class Strikes {
     if (ms <= TIMEOUT_MS_MAX) this.#timeoutMs = Math.max(this.#timeoutMs, ms);
   }
 
-  reached(process: Process, point: AppPoint, site?: string): void {
+  reached(process: AppProcess, point: AppPoint, site?: string): void {
     const visit: Visit = {
       ms: this.#story.nowMs,
       process: process.name,
@@ -130,7 +130,7 @@ export class Strikes {
     if (only !== undefined) this.struck.set(due.fault, { ...plain, nth: due.seen });
   }
 
-  #begin(fault: AppFault, process: Process | null, where: string): void {
+  #begin(fault: AppFault, process: AppProcess | null, where: string): void {
     const { kind, outlastsTimeouts = false } = fault;
     const leastMs = outlastsTimeouts ? this.#timeoutMs * OUTLAST_FACTOR : 0;
     const forMs = Math.ceil(Math.max(fault.forMs, leastMs));
@@ -155,7 +155,7 @@ export class Strikes {
   }
 
   /** The rest of the process goes on, and may commit. The crash at the end loses the step. */
-  #stall(fault: AppFault, process: Process, forMs: number): void {
+  #stall(fault: AppFault, process: AppProcess, forMs: number): void {
     process.stall();
     // The step may be a call with a shorter timeout.
     process.isOutlasted = true;
@@ -168,7 +168,7 @@ export class Strikes {
   }
 
   #strikeCluster({ kind, nodes }: AppFault, forMs: number): void {
-    const side: Target[] = nodes === undefined ? ["leader"] : [...nodes];
+    const side: FaultTarget[] = nodes === undefined ? ["leader"] : [...nodes];
     if (isolatesNodes(kind)) {
       this.#world.strike({ kind: "partition", side, atMs: 0, forMs });
       return;
@@ -187,7 +187,7 @@ export class Strikes {
   }
 
   /** Returns what ends the fault. */
-  #strike(process: Process, kind: AppFault["kind"], forMs: number): () => void {
+  #strike(process: AppProcess, kind: AppFault["kind"], forMs: number): () => void {
     if (kind === "crash") return this.#targets.crash(process);
     if (kind === "pause") {
       const thaw = process.freeze();
@@ -220,7 +220,7 @@ export class Strikes {
 }
 
 /** The subject of each line that the story gets for a fault. */
-function targetsOf(fault: AppFault, process: Process | null): string[] {
+function targetsOf(fault: AppFault, process: AppProcess | null): string[] {
   if (!strikesCluster(fault)) return process === null ? [] : [process.name];
   const names = fault.nodes?.map(nameOf) ?? ["the cluster's leader"];
   return fault.kind === "partition" ? [names.join(", ")] : names;

@@ -1,7 +1,7 @@
 // Runs a user's program and the processes that it spawns, starts those again after a crash, and ends
 // them all with the run.
 
-import { type Environment, sleep } from "../../programs/program-host.ts";
+import { type ProgramEnvironment, sleep } from "../../programs/program-host.ts";
 import {
   describeStatuses,
   ScriptedCluster,
@@ -14,13 +14,13 @@ import type { AppFault } from "./app-plan.ts";
 import type { App, AppTools } from "./app-tools.ts";
 import { EmbeddedNodes } from "./embedded-nodes.ts";
 import { assertionIn } from "./handler-errors.ts";
-import { CURRENT, type Phase, Process } from "./process.ts";
+import { AppProcess, CURRENT, type ProcessPhase } from "./process.ts";
 import { kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
 import type { ProcessEvents } from "./runtime/process-object.ts";
-import type { Story } from "./story/story.ts";
-import { RESTART_MS, Strikes } from "./strikes.ts";
+import type { AppStory } from "./story/story.ts";
+import { AppStrikes, RESTART_MS } from "./strikes.ts";
 
-export type Failure =
+export type AppBreakage =
   | { readonly code: "threw"; readonly cause: unknown }
   | { readonly code: "never-reached"; readonly cause: NeverReached }
   /** `spins`: the program has computed for too long in real time, so another run may differ. */
@@ -33,7 +33,7 @@ interface Service {
   /** Resolves what `spawn` has returned. */
   readonly ended: () => void;
   /** Null while it is down, and once it has exited. */
-  process: Process | null;
+  process: AppProcess | null;
   /** A script has killed it, so only the script starts it again. */
   isHeld?: boolean;
   /** Set from a deployment's SIGTERM until the process has ended. */
@@ -64,8 +64,8 @@ class WatchedPromise extends Promise<void> {
   }
 }
 
-export class Supervisor implements ProcessEvents {
-  readonly strikes: Strikes;
+export class AppSupervisor implements ProcessEvents {
+  readonly strikes: AppStrikes;
   readonly embedded: EmbeddedNodes;
   /** The program has a script, which needs the nodes that it expects. */
   usesCluster = false;
@@ -80,19 +80,24 @@ export class Supervisor implements ProcessEvents {
   readonly #world: World;
   readonly #machines: AppMachines | null;
   /** The partitions of scripts, by process. They outlast its restarts. */
-  readonly #cuts: (readonly [string, Phase])[] = [];
-  readonly #environment: Environment;
-  readonly #story: Story;
+  readonly #cuts: (readonly [string, ProcessPhase])[] = [];
+  readonly #environment: ProgramEnvironment;
+  readonly #story: AppStory;
   readonly #waits: Waits;
   readonly #cluster: ScriptedCluster;
   readonly #services: Service[] = [];
-  readonly #processes: Process[] = [];
+  readonly #processes: AppProcess[] = [];
   readonly #hooks: Promise<void>[] = [];
   #awaitsHealingSinceMs: number | null = null;
-  #failure: Failure | null = null;
+  #failure: AppBreakage | null = null;
   #stop: () => void = () => undefined;
 
-  constructor(world: World, environment: Environment, story: Story, machines: AppMachines | null) {
+  constructor(
+    world: World,
+    environment: ProgramEnvironment,
+    story: AppStory,
+    machines: AppMachines | null,
+  ) {
     this.#world = world;
     this.#machines = machines;
     this.#environment = environment;
@@ -115,7 +120,7 @@ export class Supervisor implements ProcessEvents {
       isSpawned: (process) => !process.isDead && this.#serviceOf(process) !== undefined,
       crash: (process, why) => this.#restart(this.#serviceOf(process) as Service, why),
     });
-    this.strikes = new Strikes(world, environment.loop, story, {
+    this.strikes = new AppStrikes(world, environment.loop, story, {
       find: (which) => {
         const services = this.#services;
         const service =
@@ -145,8 +150,8 @@ export class Supervisor implements ProcessEvents {
   }
 
   /** By the name of the process, over all its lives. */
-  get phases(): Map<string, Phase[]> {
-    const all = new Map<string, Phase[]>(this.#processes.map(({ name }) => [name, []]));
+  get phases(): Map<string, ProcessPhase[]> {
+    const all = new Map<string, ProcessPhase[]>(this.#processes.map(({ name }) => [name, []]));
     for (const { name, phases } of this.#processes) all.get(name)?.push(...phases);
     for (const [name, phase] of this.#cuts) all.get(name)?.push(phase);
     return all;
@@ -158,7 +163,7 @@ export class Supervisor implements ProcessEvents {
     faults: readonly AppFault[],
     limitMs: number,
     hints: () => string[],
-  ): Promise<Failure | null> {
+  ): Promise<AppBreakage | null> {
     const { loop } = this.#environment;
     await new Promise<void>((stop) => {
       this.#stop = stop;
@@ -263,7 +268,7 @@ export class Supervisor implements ProcessEvents {
         return service.process.freeze();
       },
       cutOff: (what) => {
-        const phase: Phase = { kind: "cut", what, fromMs: this.#story.nowMs };
+        const phase: ProcessPhase = { kind: "cut", what, fromMs: this.#story.nowMs };
         this.#cuts.push([service.name, phase]);
         return () => {
           phase.toMs = this.#story.nowMs;
@@ -272,12 +277,12 @@ export class Supervisor implements ProcessEvents {
     };
   }
 
-  #isRunning({ hasReturned, workedAtMs }: Process): boolean {
+  #isRunning({ hasReturned, workedAtMs }: AppProcess): boolean {
     return !hasReturned || (workedAtMs !== null && this.#story.nowMs - workedAtMs < IDLE_MS);
   }
 
   #launch(name: string, main: () => Promise<unknown>, ended: () => void, service?: Service): void {
-    const process = new Process(name, {
+    const process = new AppProcess(name, {
       loop: this.#environment.loop,
       nowMs: () => this.#story.nowMs,
       isCutFrom: (node) => this.#cluster.separates(name, node),
@@ -300,18 +305,18 @@ export class Supervisor implements ProcessEvents {
     const ended = (): void => {
       if (service.down !== undefined) this.#crash(service, null);
       else {
-        Object.assign(service.process as Process, { hasReturned: true, workedAtMs: null });
+        Object.assign(service.process as AppProcess, { hasReturned: true, workedAtMs: null });
         service.ended();
       }
     };
     if (this.endMs === null) this.#launch(service.name, service.main, ended, service);
   }
 
-  #serviceOf(process: Process | undefined): Service | undefined {
+  #serviceOf(process: AppProcess | undefined): Service | undefined {
     return this.#services.find((service) => service.process === process);
   }
 
-  #kill(process: Process): Promise<void> {
+  #kill(process: AppProcess): Promise<void> {
     const hooks = process.kill().catch((error) => this.#fail("a hook has thrown", error));
     this.#hooks.push(hooks);
     return hooks;
@@ -323,7 +328,7 @@ export class Supervisor implements ProcessEvents {
     service.process = null;
     service.down = undefined;
     process?.endPhases(why);
-    const hooks = this.#kill(process as Process);
+    const hooks = this.#kill(process as AppProcess);
     const start = () =>
       void hooks.then(() => {
         if (service.isHeld || service.process !== null || this.endMs !== null) return;
@@ -336,7 +341,7 @@ export class Supervisor implements ProcessEvents {
   }
 
   #deploy(service: Service, down: (start: () => void) => void): void {
-    const [process, { loop }] = [service.process as Process, this.#environment];
+    const [process, { loop }] = [service.process as AppProcess, this.#environment];
     if (service.down !== undefined) {
       down(() => undefined);
       return;
@@ -362,7 +367,7 @@ export class Supervisor implements ProcessEvents {
     CURRENT.run(undefined, () => setTimeout(this.#crash(service, why), RESTART_MS));
   }
 
-  #threw(process: Process, error: unknown): void {
+  #threw(process: AppProcess, error: unknown): void {
     if (process.isDead) return;
     const service = this.#serviceOf(process);
     // Any real process whose client gives up in an outage would exit and be started again.
@@ -414,7 +419,7 @@ export class Supervisor implements ProcessEvents {
   }
 
   /** `frames` are the lines of the loop. */
-  spins({ name }: Process, frames: readonly string[]): void {
+  spins({ name }: AppProcess, frames: readonly string[]): void {
     const cause = [
       `${name} spins in a loop of promises that lets no time pass:`,
       ...frames,
@@ -424,23 +429,23 @@ export class Supervisor implements ProcessEvents {
     this.#stop();
   }
 
-  warn(process: Process | undefined, text: string): void {
+  warn(process: AppProcess | undefined, text: string): void {
     if (!process?.isDead) this.#story.routine(`${process?.name ?? "main"} warns: ${text}`);
   }
 
-  handlerFailed(process: Process | undefined, error: unknown): void {
+  handlerFailed(process: AppProcess | undefined, error: unknown): void {
     if (process?.isDead) return;
     const assertion = assertionIn(error);
     if (assertion === null) this.handlerErrors.push(error);
     else this.#fail(`an assertion fails in a handler of ${process?.name ?? "main"}`, assertion);
   }
 
-  warned(process: Process | undefined, warning: Error & { code?: string }): void {
+  warned(process: AppProcess | undefined, warning: Error & { code?: string }): void {
     this.warn(process, [warning.code, warning.message].filter(Boolean).join(": "));
     queueMicrotask(() => process?.run(() => process.events.emit("warning", warning)));
   }
 
-  rejected(process: Process | undefined, reason: unknown): void {
+  rejected(process: AppProcess | undefined, reason: unknown): void {
     if (process?.isDead) return;
     const name = ["unhandledRejection", "uncaughtException"].find((event) =>
       process?.events.listenerCount(event),
@@ -450,7 +455,7 @@ export class Supervisor implements ProcessEvents {
   }
 
   /** A spawned process signals itself, and the test signals all. */
-  signals(from: Process | undefined, name: string, args: readonly unknown[]): boolean {
+  signals(from: AppProcess | undefined, name: string, args: readonly unknown[]): boolean {
     const targets = this.#serviceOf(from)?.process ?? this.#processes;
     const listening = [targets]
       .flat()
@@ -459,7 +464,7 @@ export class Supervisor implements ProcessEvents {
     return listening.length > 0;
   }
 
-  exits(process: Process | undefined, code: number): void {
+  exits(process: AppProcess | undefined, code: number): void {
     const service = this.#serviceOf(process);
     if (service === undefined) return;
     if (code !== 0 || service.down) this.#restart(service, `exits with code ${code}`);

@@ -6,7 +6,7 @@ import type { Instant } from "../../../src/core/base/ids.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { decodePlan, type Plan } from "../../plan/plan.ts";
 import { encodeBriefly } from "../../plan/plan-draft.ts";
-import { DEFAULT_PROFILE, type Profile } from "../../plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile } from "../../plan/profiles.ts";
 import { drawSeed } from "../../plan/swarm.ts";
 import { prepareRun, type RunReport } from "../../run.ts";
 import type { UserAction } from "./actions.ts";
@@ -14,7 +14,7 @@ import { findBrokenPlan } from "./bug-search.ts";
 import { type RecordingFile, timelineOfRecordings } from "./recorded-run.ts";
 import { tellActions } from "./story/action-story.ts";
 import { describeEnding } from "./story/ending.ts";
-import type { SavedPlan, Timeline } from "./timeline.ts";
+import type { RunTimeline, SavedPlan } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";
 import { playground, withActions } from "./user-plan.ts";
 
@@ -24,7 +24,7 @@ const SLICE_MICROS = 500_000;
 /** Which cluster to run. */
 export type RunSource =
   | { readonly kind: "playground"; readonly seed: string; readonly nodes: number }
-  | { readonly kind: "seed"; readonly seed: string; readonly profile: Profile }
+  | { readonly kind: "seed"; readonly seed: string; readonly profile: FaultProfile }
   | { readonly kind: "plan"; readonly text: string }
   /** Real nodes that were recorded. They can be watched only. */
   | { readonly kind: "recordings"; readonly files: readonly RecordingFile[] };
@@ -46,7 +46,7 @@ export class Engine {
     this.#progress = progress;
   }
 
-  run(order: RunOrder): Timeline {
+  run(order: RunOrder): RunTimeline {
     const { source, actions } = order;
     if (source.kind === "recordings") return timelineOfRecordings(source.files);
     const key = JSON.stringify([source, actions]);

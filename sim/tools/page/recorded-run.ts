@@ -18,7 +18,7 @@ import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import type { ShownNode } from "./story/teller.ts";
-import type { Ending, Request, Timeline } from "./timeline.ts";
+import type { RunEnding, RunTimeline, ShownAppend } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";
 
 export interface RecordingFile {
@@ -36,7 +36,7 @@ interface Life {
   readonly recording: Recording;
   /** From the clock of its machine to the wall clock, in microseconds. */
   readonly offset: number;
-  readonly requests: Map<number, Request>;
+  readonly requests: Map<number, ShownAppend>;
   /** The first turn whose output differs from the recorded one; from 1. */
   differsAt: number | null;
   /** An assertion of the node has failed, so its later turns are left out. */
@@ -50,7 +50,7 @@ interface Turn {
 }
 
 /** Throws an Error with the reason if a file is not a recording. */
-export function timelineOfRecordings(files: readonly RecordingFile[]): Timeline {
+export function timelineOfRecordings(files: readonly RecordingFile[]): RunTimeline {
   const lives = livesOf(files);
   const turns = lives.flatMap((life) =>
     life.recording.turns.map(({ now }, nth): Turn => ({ at: now + life.offset, life, nth })),
@@ -106,7 +106,7 @@ function offsetOf({ turns }: Recording): number {
 
 class Player {
   readonly recorder = new TimelineRecorder();
-  readonly requests: Request[] = [];
+  readonly requests: ShownAppend[] = [];
   /** Messages that no recorded node has received yet, by their bytes. */
   readonly #underWay = new Map<string, RaftMessage[]>();
 
@@ -148,7 +148,7 @@ class Player {
       this.recorder.frameTaken(shown, decoded.route.from, message);
     } else if (event.kind === "request" && event.request.kind === "append") {
       const from = `a client of ${shown.name}: append`;
-      const request: Request = {
+      const request: ShownAppend = {
         from,
         startedAt: at,
         endedAt: null,
@@ -185,7 +185,7 @@ function keyOf(frame: Uint8Array): string {
   return `${crc32c(frame)} ${frame.length}`;
 }
 
-function endingOf(lives: readonly Life[]): Ending {
+function endingOf(lives: readonly Life[]): RunEnding {
   const turns = lives.reduce((sum, { recording }) => sum + recording.turns.length, 0);
   const others = lives.flatMap(({ shown, differsAt }) =>
     differsAt === null ? [] : [`${shown.name}, start ${shown.life}: from turn ${differsAt} on`],

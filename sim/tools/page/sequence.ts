@@ -1,13 +1,13 @@
 // Chooses the rows of a diagram of messages: what the nodes last sent and did before a moment.
 
-import type { Explanation, Timeline, Transmission } from "./timeline.ts";
+import type { Caption, RunTimeline, Transmission } from "./timeline.ts";
 
 const ROWS_MAX = 14;
 const CAUSES_MAX = 3;
 
 export type SequenceRow = { readonly at: number; times: number } & (
   | { readonly message: Transmission }
-  | { readonly event: Explanation & { readonly node: number } }
+  | { readonly event: Caption & { readonly node: number } }
 );
 
 /**
@@ -15,7 +15,7 @@ export type SequenceRow = { readonly at: number; times: number } & (
  * such as a heartbeat, has one row. The last wrong acts of any node have rows, however old they are.
  */
 export function sequenceOf(
-  timeline: Timeline,
+  timeline: RunTimeline,
   at: number,
   places: readonly number[],
 ): SequenceRow[] {

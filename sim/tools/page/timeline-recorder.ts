@@ -6,7 +6,7 @@ import { NEVER } from "../../../src/core/base/ids.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
-import type { Call } from "../../clients/history.ts";
+import type { HistoryCall } from "../../clients/history.ts";
 import { listOf } from "../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../observe/observer.ts";
 import { Starvation } from "../../observe/starvation.ts";
@@ -19,25 +19,25 @@ import { RaftStory } from "./story/raft-story.ts";
 import { describeRecovery } from "./story/recovery-words.ts";
 import type { ShownNode, Teller } from "./story/teller.ts";
 import {
-  type Condition,
-  type Ending,
-  type Explanation,
+  type Caption,
   FAILED_FOR_GOOD,
   type LinkCut,
   listTroubles,
   type NodeState,
-  type Request,
-  type Timeline,
+  type RunEnding,
+  type RunTimeline,
+  type ShownAppend,
+  type ShownCondition,
   type Transmission,
   type Trouble,
 } from "./timeline.ts";
 import { OWN_CLIENT } from "./user-plan.ts";
 
 /** What the page needs of a run. Recordings of real nodes have no more. */
-export interface ShownRun {
+export interface PageRun {
   readonly now: Instant;
   readonly nodes: readonly ShownNode[];
-  readonly history: { readonly calls: readonly Call[] };
+  readonly history: { readonly calls: readonly HistoryCall[] };
   readonly foundings?: Stage["foundings"];
 }
 
@@ -73,8 +73,8 @@ export class TimelineRecorder implements Observer, Teller {
   readonly #states: NodeState[][] = [];
   readonly #transmissions: Transmission[] = [];
   readonly #underWay = new Map<RaftMessage, Transmission[]>();
-  readonly #explanations: Explanation[] = [];
-  readonly #requests: Request[] = [];
+  readonly #explanations: Caption[] = [];
+  readonly #requests: ShownAppend[] = [];
   readonly #linkCuts: LinkCut[] = [];
   readonly #troubles: Trouble[] = [];
   readonly #outsiders = new Map<NodeId, PlannedOutsider["how"]>();
@@ -83,19 +83,19 @@ export class TimelineRecorder implements Observer, Teller {
   /** Of the election timers, by place, on the clock of each node. */
   readonly #deadlines: number[] = [];
   readonly #starvation = new Starvation();
-  #run: ShownRun | null = null;
+  #run: PageRun | null = null;
   #recordedCalls = 0;
 
   /** Add all of these to the observers of a simulated run. */
   readonly observers: readonly Observer[] = [this, this.#faults, new OutputStory(this, this.#raft)];
 
-  attach(run: ShownRun): void {
+  attach(run: PageRun): void {
     this.#run = run;
     for (const _ of run.nodes) this.#states.push([{ at: 0, ...NOTHING_YET }]);
   }
 
   /** The timeline so far. `ending` is null if the run goes on. */
-  timeline(ending: Ending | null): Timeline {
+  timeline(ending: RunEnding | null): RunTimeline {
     this.#recordCalls();
     const explanations = [...this.#faults.ends, ...this.#explanations].sort((a, b) => a.at - b.at);
     if (ending !== null)
@@ -163,7 +163,7 @@ export class TimelineRecorder implements Observer, Teller {
       );
     all.splice(lastOf(GOES_ON), 1);
     const at = lastOf(FREEZES, STARVES);
-    all[at] = { ...(all[at] as Explanation), sentence: `${node.name} ${STARVES}` };
+    all[at] = { ...(all[at] as Caption), sentence: `${node.name} ${STARVES}` };
     this.#state(node, { isStarved: true });
   }
 
@@ -330,7 +330,7 @@ export class TimelineRecorder implements Observer, Teller {
 
   /** Calls begin without a notice, so new ones are found when any call returns. */
   #recordCalls(): void {
-    const calls: readonly Call[] = this.#run?.history.calls ?? [];
+    const calls: readonly HistoryCall[] = this.#run?.history.calls ?? [];
     for (; this.#recordedCalls < calls.length; this.#recordedCalls++) {
       const call = calls[this.#recordedCalls];
       if (call !== undefined) this.#calls.push({ call, request: this.#beginRequest(call) });
@@ -342,11 +342,11 @@ export class TimelineRecorder implements Observer, Teller {
     });
   }
 
-  #calls: { readonly call: Call; readonly request: Request | null }[] = [];
+  #calls: { readonly call: HistoryCall; readonly request: ShownAppend | null }[] = [];
 
-  #beginRequest({ client, start, question }: Call): Request | null {
+  #beginRequest({ client, start, question }: HistoryCall): ShownAppend | null {
     if (question.kind !== "append") return null;
-    const request: Request = {
+    const request: ShownAppend = {
       from: client === OWN_CLIENT ? "you: append" : `client ${client}: append`,
       startedAt: start,
       endedAt: null,
@@ -358,8 +358,8 @@ export class TimelineRecorder implements Observer, Teller {
   }
 
   #endRequest(
-    { start, end, outcome, facts, client, attempts }: Call,
-    request: Request | null,
+    { start, end, outcome, facts, client, attempts }: HistoryCall,
+    request: ShownAppend | null,
   ): void {
     if (request === null) return;
     Object.assign(request, { endedAt: end, outcome, attempts });
@@ -394,7 +394,7 @@ export class TimelineRecorder implements Observer, Teller {
   stepped(
     node: ShownNode,
     change: Partial<NodeState>,
-    weight: Explanation["weight"],
+    weight: Caption["weight"],
     what: string,
   ): void {
     this.#state(node, change);
@@ -410,7 +410,7 @@ export class TimelineRecorder implements Observer, Teller {
     else states.push(state);
   }
 
-  say(node: ShownNode | null, weight: Explanation["weight"], what: string): void {
+  say(node: ShownNode | null, weight: Caption["weight"], what: string): void {
     const sentence = node === null ? what : `${node.name} ${what}`;
     this.#explanations.push({ at: this.#now, node: node?.place ?? null, sentence, weight });
   }
@@ -431,7 +431,7 @@ export class TimelineRecorder implements Observer, Teller {
   }
 }
 
-function conditionOf({ self, role, isVoter, membership }: RaftStatus): Condition {
+function conditionOf({ self, role, isVoter, membership }: RaftStatus): ShownCondition {
   if (role !== "follower" || isVoter) return role;
   return membership.learners.includes(self) ? "learner" : "outside";
 }

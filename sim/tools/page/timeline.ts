@@ -1,9 +1,9 @@
 // A timeline: a run as plain data that the page can show at any moment, forwards and backwards.
 
-import type { Outcome } from "../../clients/history.ts";
+import type { CallOutcome } from "../../clients/history.ts";
 
 /** The state of a node in everyday words. */
-export type Condition =
+export type ShownCondition =
   | "absent"
   | "starting"
   | "outside"
@@ -21,7 +21,7 @@ export type Condition =
 /** The state of a node from `at` on, until the next one. Times are simulated microseconds. */
 export interface NodeState {
   readonly at: number;
-  readonly condition: Condition;
+  readonly condition: ShownCondition;
   readonly term: number;
   /** The place of the leader that the node knows; null if it knows none. */
   readonly leader: number | null;
@@ -80,7 +80,7 @@ export interface Transmission {
 }
 
 /** One sentence about what happened, and why. */
-export interface Explanation {
+export interface Caption {
   readonly at: number;
   /** The node that it is about; null if it is about the whole cluster. */
   readonly node: number | null;
@@ -92,12 +92,12 @@ export interface Explanation {
 }
 
 /** An append of a client. */
-export interface Request {
+export interface ShownAppend {
   /** The client's name for people. */
   readonly from: string;
   readonly startedAt: number;
   endedAt: number | null;
-  outcome: Outcome;
+  outcome: CallOutcome;
   offset: number | null;
   /** How often the client has sent it. Absent: unknown. */
   attempts?: number;
@@ -110,7 +110,7 @@ export interface LinkCut {
   until: number | null;
 }
 
-export interface Timeline {
+export interface RunTimeline {
   readonly names: readonly string[];
   /** By place, then by time. */
   readonly states: readonly (readonly NodeState[])[];
@@ -118,15 +118,15 @@ export interface Timeline {
   readonly logs: ReadonlyMap<number, Runs>;
   /** In order of `sentAt`. */
   readonly transmissions: readonly Transmission[];
-  readonly explanations: readonly Explanation[];
-  readonly requests: readonly Request[];
+  readonly explanations: readonly Caption[];
+  readonly requests: readonly ShownAppend[];
   readonly linkCuts: readonly LinkCut[];
   readonly troubles: readonly Trouble[];
   /** From this time on no fault and no request of a user can begin. Absent: none ever can. */
   readonly faultsEndAt?: number;
   readonly endsAt: number;
   /** Null if the run goes on after `endsAt`. */
-  readonly ending: Ending | null;
+  readonly ending: RunEnding | null;
   /** What the plan has and this run lacks, such as "its 7 programs". */
   readonly omitted?: string;
   /** The plan of a run that Node.js has recorded. */
@@ -142,7 +142,7 @@ export interface SavedPlan {
 }
 
 /** The summary at the end of a run. */
-export interface Ending {
+export interface RunEnding {
   /** Whether all promises were kept. */
   readonly isGood: boolean;
   readonly headline: string;

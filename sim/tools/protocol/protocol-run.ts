@@ -8,7 +8,7 @@ import { Prng } from "../../../src/core/base/prng.ts";
 import { drawUuid, replaceGlobal, withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
 import { runWatcher } from "../../observe/run-watch.ts";
-import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";
+import type { FaultTarget, Plan, PlannedFault } from "../../plan/plan.ts";
 import { ArmedCrashes } from "../../world/armed-crashes.ts";
 import { CommonFaults, isCommon } from "../../world/common-faults.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
@@ -142,7 +142,7 @@ export class ProtocolRun {
     };
     this.hosts = parts.names.map((_, place) => new ProcessHost(place, parts));
     for (const { address, name } of this.hosts) this.#network.reuse(address, name);
-    const find = (target: Target) => this.#find(target);
+    const find = (target: FaultTarget) => this.#find(target);
     this.#mishaps = new CommonFaults(this.#timeline, this.#network, this.hosts, find, {
       pathsCut: (...cut) => this.#notify("pathsCut", ...cut),
       pathsMended: (...cut) => this.#notify("pathsMended", ...cut),
@@ -247,7 +247,7 @@ export class ProtocolRun {
     });
   }
 
-  #find(target: Target): ProcessHost {
+  #find(target: FaultTarget): ProcessHost {
     const place = target === "leader" ? this.#busiest : target;
     return this.hosts[place] as ProcessHost;
   }

@@ -2,7 +2,7 @@
 
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
-import type { Request, Timeline, Transmission } from "../page/timeline.ts";
+import type { RunTimeline, ShownAppend, Transmission } from "../page/timeline.ts";
 import { TimelineRecorder } from "../page/timeline-recorder.ts";
 import type { ProcessHost } from "./process-host.ts";
 import type { ProcessEvent, ProcessOutput, ProtocolCall } from "./protocol.ts";
@@ -11,7 +11,7 @@ import { describeEvent, textOf } from "./protocol-trace.ts";
 
 export class ProtocolTimeline implements ProtocolObserver {
   readonly #recorder = new TimelineRecorder();
-  readonly #requests: Request[] = [];
+  readonly #requests: ShownAppend[] = [];
   /** Messages that have not arrived, by sender, receiver and text. */
   readonly #underWay = new Map<string, Transmission[]>();
   #run: ProtocolRun | null = null;
@@ -97,7 +97,7 @@ export class ProtocolTimeline implements ProtocolObserver {
   }
 
   /** The timeline of the run that has ended with this report. */
-  timeline({ verdict, violation, digest, steps, calls }: ProtocolReport): Timeline {
+  timeline({ verdict, violation, digest, steps, calls }: ProtocolReport): RunTimeline {
     const answered = calls.filter(({ answeredAt }) => answeredAt !== null).length;
     const ending = {
       isGood: verdict === "pass",

@@ -21,8 +21,8 @@ import {
   AppendOnceResponse,
   type BackupResponse,
   type Cursor,
-  type Disk,
-  type Group,
+  type DiskSummary,
+  type GroupSummary,
 } from "../../api/proto/generated/messages.ts";
 import {
   consumeResponseLength,
@@ -359,7 +359,10 @@ function groupMethods({ groups, slices }: LogService): Methods<Of<"cairn.v1.Grou
   };
 }
 
-function showGroup(offsets: Group["offsets"], { timestamp, members, ...group }: GroupInfo): Group {
+function showGroup(
+  offsets: GroupSummary["offsets"],
+  { timestamp, members, ...group }: GroupInfo,
+): GroupSummary {
   return {
     ...group,
     members: members.map((member) => ({ ...member, instance: member.instance ?? "" })),
@@ -438,7 +441,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
   };
 }
 
-function diskOf({ scrub, digests, damage, ...disk }: DiskStatus, index: string): Disk {
+function diskOf({ scrub, digests, damage, ...disk }: DiskStatus, index: string): DiskSummary {
   return {
     index,
     ...disk,

@@ -2,7 +2,7 @@
 // src/api/service/fault-status.ts decides what each fault looks like.
 
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from "@grpc/grpc-js";
-import type { Failure } from "../../api/proto/generated/messages.ts";
+import type { FailureDetails } from "../../api/proto/generated/messages.ts";
 import {
   rpcStatus,
   STATUS_DETAILS_TRAILER,
@@ -36,7 +36,7 @@ export function grpcStatusOf(fault: Fault, requestId: string | null = null): Sta
 }
 
 /** Describes a fault with the same facts for one partition in a call for many. */
-export function failureOf(fault: Fault): Failure {
+export function failureOf(fault: Fault): FailureDetails {
   const { reason, message, facts, retryAfterMs } = statusOf(fault);
   return { reason, message, facts, retryAfterMs: Math.ceil(retryAfterMs ?? 0) };
 }

@@ -12,7 +12,7 @@ import {
 } from "../../core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { bytesLength, MessageReader, putBytes, putLength, putUint, uintLength } from "./fields.ts";
-import { Failure } from "./generated/messages.ts";
+import { FailureDetails } from "./generated/messages.ts";
 import { bytes as bytesField, message, type ProtoCodec, repeated, text } from "./message.ts";
 import { headersLength, putHeaders, readHeader } from "./record-headers.ts";
 import type { AppendOnceRequest, AppendRpcRequest, TopicTarget } from "./rpc-messages.ts";
@@ -292,7 +292,7 @@ export const APPEND_BATCHES_MAX = 1024;
 export const appendBatchesRequest: ProtoCodec<{ readonly appends: readonly Uint8Array[] }> =
   message("AppendBatchesRequest", { appends: repeated(bytesField(1), APPEND_BATCHES_MAX) });
 
-type AppendResult = AppendResponse | Failure;
+type AppendResult = AppendResponse | FailureDetails;
 
 const RESULTS = 0x0a;
 const RESULT_APPENDED = 0x0a;
@@ -303,7 +303,7 @@ export function encodeAppendBatchesResponse(results: readonly AppendResult[]): B
   let length = 0;
   const fields = results.map((result) => {
     const isFailure = "reason" in result;
-    const body = isFailure ? Failure.encode(result) : encodeAppendResponse(result);
+    const body = isFailure ? FailureDetails.encode(result) : encodeAppendResponse(result);
     length += bytesLength(bytesLength(body.length));
     return { tag: isFailure ? RESULT_FAILURE : RESULT_APPENDED, body };
   });
@@ -324,7 +324,7 @@ export function decodeAppendBatchesResponse(
   const results: AppendResult[] = [];
   while (reader.next() !== 0) {
     const fields = reader.message("AppendResult", RESULT_FIELDS);
-    const decode = fields.next() === RESULT_APPENDED ? decodeAppendResponse : Failure.decode;
+    const decode = fields.next() === RESULT_APPENDED ? decodeAppendResponse : FailureDetails.decode;
     const result = decode(fields.bytes());
     if (isFault(result)) return result;
     results.push(result);

@@ -3,13 +3,13 @@
 import { isFault, type Malformed } from "../../core/base/faults.ts";
 import { decodeReadResponse, putReadResponse, readResponseLength } from "./cairn-read.ts";
 import { bytesLength, MessageReader, putBytes, putLength, putUint, uintLength } from "./fields.ts";
-import { Failure } from "./generated/messages.ts";
+import { FailureDetails } from "./generated/messages.ts";
 import type { ReadResponse } from "./rpc-messages.ts";
 
 /** What a response has for one subscription. */
 export interface FetchResult {
   readonly id: number;
-  readonly result: ReadResponse | Failure;
+  readonly result: ReadResponse | FailureDetails;
 }
 
 const RESULTS = 0x0a;
@@ -21,7 +21,7 @@ const RESULT_FIELDS = [ID, READ, FAILED];
 export function encodeFetchResponse(results: readonly FetchResult[]): Buffer {
   let total = 0;
   const sized = results.map(({ id, result }) => {
-    const body = "reason" in result ? Failure.encode(result) : result;
+    const body = "reason" in result ? FailureDetails.encode(result) : result;
     const length = "batches" in body ? readResponseLength(body) : body.length;
     total += bytesLength(uintLength(id) + bytesLength(length));
     return { id, body, length };
@@ -47,7 +47,7 @@ export function decodeFetchResponse(bytes: Uint8Array): FetchResult[] | Malforme
     let result: FetchResult["result"] | Malformed | null = null;
     for (let tag = fields.next(); tag !== 0; tag = fields.next()) {
       if (tag === ID) id = fields.uint();
-      else result = (tag === READ ? decodeReadResponse : Failure.decode)(fields.bytes());
+      else result = (tag === READ ? decodeReadResponse : FailureDetails.decode)(fields.bytes());
     }
     if (isFault(result)) return result;
     if (result !== null) results.push({ id, result });

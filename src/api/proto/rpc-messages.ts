@@ -8,7 +8,7 @@ import type {
   GossipKeysRequest,
   ListTopicsRequest,
   SessionResponse,
-  Topic,
+  TopicSummary,
 } from "./generated/messages.ts";
 
 /**
@@ -57,7 +57,7 @@ export interface TopicsQuery extends Omit<ListTopicsRequest, "withSizes"> {
   readonly withSizes?: boolean;
 }
 
-export interface CommitCursorRequest {
+export interface CursorCommit {
   readonly name: string;
   /** The offset of the next record that the consumer will read. */
   readonly offset: number;
@@ -97,7 +97,7 @@ export interface KeysRequest extends GossipKeysRequest {
 }
 
 /** A topic with its settings and the offsets of its partitions. */
-export interface TopicDescription extends Omit<Topic, "settings"> {
+export interface TopicDescription extends Omit<TopicSummary, "settings"> {
   /** Its retention, compaction and other settings. */
   readonly settings: Partial<TopicSettings>;
 }

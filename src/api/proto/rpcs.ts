@@ -8,7 +8,7 @@ import { GENERATED_RPCS as generated } from "./generated/rpcs.ts";
 import { type ProtoCodec, reshaped } from "./message.ts";
 import type {
   AdminChange,
-  CommitCursorRequest,
+  CursorCommit,
   KeysRequest,
   TopicDescription,
   TopicRequest,
@@ -72,7 +72,7 @@ const roundTripRequest: ProtoCodec<messages.RoundTripRequest> = reshaped(
   },
 );
 
-const commitCursorRequest: ProtoCodec<CommitCursorRequest> = reshaped(
+const commitCursorRequest: ProtoCodec<CursorCommit> = reshaped(
   messages.CommitCursorRequest,
   ({ expected, ...request }) => ({
     ...request,

@@ -19,7 +19,7 @@ const LIMITS = [
 const TIMES = ["compactAfterMs", "tombstoneMs"] as const;
 const KAFKA = "kafka.";
 
-const CLEANUPS: Readonly<Record<messages.Cleanup, Settings["cleanup"]>> = {
+const CLEANUPS: Readonly<Record<messages.CleanupWord, Settings["cleanup"]>> = {
   unspecified: undefined,
   delete: "delete",
   compact: "compact",
@@ -36,7 +36,7 @@ const OFFLOADS: Readonly<Record<messages.Offload, Settings["offload"]>> = {
 /** Returns the message with its `settings` as they are sent. */
 export function settingsToWire<Message extends { readonly settings: Settings }>(
   message: Message,
-): WithSettings<Message, messages.TopicSettings> {
+): WithSettings<Message, messages.TopicSettingValues> {
   const { settings } = message;
   const limits = LIMITS.map((name) => {
     const value = settings[name];
@@ -44,10 +44,11 @@ export function settingsToWire<Message extends { readonly settings: Settings }>(
   });
   const times = TIMES.map((name) => [name, settings[name] ?? null]);
   const choices = {
-    cleanup: messages.Cleanup.find((word) => CLEANUPS[word] === settings.cleanup) ?? "unspecified",
+    cleanup:
+      messages.CleanupWord.find((word) => CLEANUPS[word] === settings.cleanup) ?? "unspecified",
     offload: messages.Offload.find((word) => OFFLOADS[word] === settings.offload) ?? "unspecified",
     compression:
-      messages.Compression.find((word) => word === settings[COMPRESSION_NAME]) ?? "unspecified",
+      messages.CompressionWord.find((word) => word === settings[COMPRESSION_NAME]) ?? "unspecified",
   };
   const kafka = Object.fromEntries(
     kafkaNamesIn(settings)
@@ -60,9 +61,9 @@ export function settingsToWire<Message extends { readonly settings: Settings }>(
 
 /** Returns the message with only those `settings` that were sent. */
 export function settingsFromWire<
-  Message extends { readonly settings: messages.TopicSettings | null },
+  Message extends { readonly settings: messages.TopicSettingValues | null },
 >(message: Message): WithSettings<Message, Settings> {
-  const wire = message.settings ?? messages.TopicSettings.empty;
+  const wire = message.settings ?? messages.TopicSettingValues.empty;
   const all = [
     ...Object.entries(wire.kafka)
       .filter(([name]) => KAFKA + name !== COMPRESSION_NAME)

@@ -37,7 +37,13 @@ import {
   type Formatter,
   formatterOf,
 } from "./record-output.ts";
-import { earliestAppend, parseUntil, select, skipsRecords, type Until } from "./selection.ts";
+import {
+  earliestAppend,
+  parseUntil,
+  type SelectionEnd,
+  select,
+  skipsRecords,
+} from "./selection.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags, ConfirmFlags {
   /** See `placeOf`. Absent: the first record. */
@@ -121,7 +127,7 @@ async function checkReachable(target: Target): Promise<void> {
 
 interface Wanted {
   readonly place: PlaceInLog;
-  readonly until: Until | null;
+  readonly until: SelectionEnd | null;
   /** Instead of `place`: the number of last records. */
   readonly last: number | null;
   readonly count: number | null;
@@ -301,7 +307,7 @@ async function copy(
 async function copyNew(
   from: GroupExport,
   topic: string,
-  { until, count }: { readonly until: Until; readonly count: number | null },
+  { until, count }: { readonly until: SelectionEnd; readonly count: number | null },
   format: Formatter,
   interrupted: AbortSignal,
 ): Promise<void> {

@@ -11,7 +11,7 @@ import { CommandError } from "../../terminal/exit.ts";
 import { printNote } from "../../terminal/terminal.ts";
 import { ExportCommit, type ExportStart } from "./export-commit.ts";
 import { listReaders } from "./group-members.ts";
-import { isBefore, type Until } from "./selection.ts";
+import { isBefore, type SelectionEnd } from "./selection.ts";
 
 export class GroupExport {
   readonly #client: GroupClient;
@@ -65,7 +65,11 @@ export class GroupExport {
    * Yields the new records. Each partition stops at its first record at or after `until`, or at an open
    * transaction, so the group skips none.
    */
-  async *read(until: Until, count: number | null, signal: AbortSignal): AsyncGenerator<LogRecord> {
+  async *read(
+    until: SelectionEnd,
+    count: number | null,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogRecord> {
     const next = this.#next;
     const { name: topic, id: topicId, partitions } = this.#start.topic;
     const reads = partitions
@@ -108,7 +112,11 @@ export class GroupExport {
    * Judges a record from the future by the time of its append. Otherwise one producer with a wrong clock
    * would stop every export until that time has come.
    */
-  async #isDueAnyway(record: LogRecord, until: Until, signal: AbortSignal): Promise<boolean> {
+  async #isDueAnyway(
+    record: LogRecord,
+    until: SelectionEnd,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     const { partition = 0, offset, timestampMs } = record;
     if (!(until instanceof Date) || timestampMs <= Date.now()) return false;
     const firstLate = this.#firstLate.getOrInsertComputed(partition, async () => {

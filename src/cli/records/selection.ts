@@ -9,9 +9,9 @@ import { type PlaceInLog, placeOf } from "../../terminal/notation/place.ts";
 const AHEAD_MS_MAX = 3_600_000;
 
 /** The exclusive end of the output. */
-export type Until = Exclude<PlaceInLog, "begin">;
+export type SelectionEnd = Exclude<PlaceInLog, "begin">;
 
-export function parseUntil(text: string, from: PlaceInLog, nowMs: number): Until {
+export function parseUntil(text: string, from: PlaceInLog, nowMs: number): SelectionEnd {
   const until = placeOf(text, nowMs, "--until");
   const areAlike = typeof from === typeof until && typeof until !== "string";
   if (until === "begin" || (areAlike && until < from))
@@ -24,13 +24,13 @@ export function earliestAppend(time: Date): Date {
   return new Date(Math.max(0, time.getTime() - AHEAD_MS_MAX));
 }
 
-export function isBefore({ offset, timestampMs }: ReadRecord, until: Until | null): boolean {
+export function isBefore({ offset, timestampMs }: ReadRecord, until: SelectionEnd | null): boolean {
   if (typeof until === "number") return offset < until;
   return !(until instanceof Date) || timestampMs < until.getTime();
 }
 
 /** Whether `select` filters by time, and so may skip records in the middle of a read. */
-export function skipsRecords(from: PlaceInLog, until: Until | null): boolean {
+export function skipsRecords(from: PlaceInLog, until: SelectionEnd | null): boolean {
   return from instanceof Date || until instanceof Date;
 }
 
@@ -38,7 +38,7 @@ export function skipsRecords(from: PlaceInLog, until: Until | null): boolean {
 export async function* select<Item extends ReadRecord>(
   records: AsyncIterable<Item>,
   from: PlaceInLog,
-  until: Until | null,
+  until: SelectionEnd | null,
   count: number | null,
 ): AsyncGenerator<Item, void, undefined> {
   let left = count ?? Infinity;

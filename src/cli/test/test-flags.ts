@@ -5,7 +5,7 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import {
   isKind,
   KINDS,
-  type PlannedFault,
+  type ProgramFault,
   type ProgramFaultKind,
   parseFault,
 } from "../../testing/programs/faults.ts";
@@ -105,7 +105,7 @@ function backendsOf(texts: readonly string[]): Backend[] {
   return [...backends.values()];
 }
 
-function faultOf(text: string): PlannedFault {
+function faultOf(text: string): ProgramFault {
   const fault = parseFault(text);
   return typeof fault === "string" ? refuse(`--fault: ${fault}`) : fault;
 }

@@ -1,7 +1,7 @@
 // Which server the next attempt of a call goes to, and how long to wait after a failure. It knows
 // the cluster's servers, which of them leads, and which ones do not answer.
 
-import type { Server } from "../../api/proto/generated/messages.ts";
+import type { ServerAddress } from "../../api/proto/generated/messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import { CairnError, isUnimplemented, unsent } from "../errors.ts";
@@ -257,7 +257,7 @@ export class Routes implements ClusterCheck {
    * Adds servers to the known ones. None is removed: it may be the only one reachable from here.
    * They replace a known leader only if `isNew`: a server that is cut off names a former one.
    */
-  remember(servers: readonly Server[], isNew = false): void {
+  remember(servers: readonly ServerAddress[], isNew = false): void {
     // It may be reached by another address than its own, such as a forwarded port.
     const isListed = servers.some(({ rpcAddr }) => rpcAddr === this.#leader);
     if (isNew && isListed) this.#leader = null;
@@ -436,7 +436,7 @@ const WAIT_MS_MAX = 2_000;
  */
 async function askAll(
   addresses: readonly string[],
-  ask: (address: string) => Promise<readonly Server[]>,
+  ask: (address: string) => Promise<readonly ServerAddress[]>,
 ): Promise<void> {
   const open = new Set(addresses);
   const begunMs = performance.now();
@@ -444,7 +444,7 @@ async function askAll(
   let failure: CairnError | null = null;
   let timer: NodeJS.Timeout | null = null;
   await new Promise<void>((resolve, reject) => {
-    const answered = (servers: readonly Server[]) => {
+    const answered = (servers: readonly ServerAddress[]) => {
       for (const { rpcAddr } of servers) open.delete(rpcAddr);
       if (hasAnswer) return;
       hasAnswer = true;

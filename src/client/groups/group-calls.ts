@@ -1,6 +1,6 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
-import type { Group as ListedGroup } from "../../api/proto/generated/messages.ts";
+import type { GroupSummary } from "../../api/proto/generated/messages.ts";
 import { parseRetryTopic } from "../../core/base/dead-letters.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { stopperOf } from "../abort-signals.ts";
@@ -488,7 +488,7 @@ export async function* describeGroups(
  * Finds the topics whose bounds must be fetched: unknown ones, and those where a group's offset exceeds
  * the cached end.
  */
-function findStaleTopics(groups: readonly ListedGroup[], bounds: BoundsByTopic): Set<string> {
+function findStaleTopics(groups: readonly GroupSummary[], bounds: BoundsByTopic): Set<string> {
   const stale = new Set(groups.flatMap(({ topics }) => topics.filter((name) => !bounds.has(name))));
   for (const { partition: place, offset } of groups.flatMap(({ offsets }) => offsets)) {
     if (place === null) continue;
@@ -503,12 +503,12 @@ function ifDeleted(error: unknown): undefined {
 }
 
 /** A group with what its pages have said so far. */
-interface GatheredGroup extends Pick<ListedGroup, "name" | "members"> {
+interface GatheredGroup extends Pick<GroupSummary, "name" | "members"> {
   /** By topic and partition. */
   readonly offsets: Map<string, number[]>;
 }
 
-function gatherGroup(part: ListedGroup, before: GatheredGroup | undefined): GatheredGroup {
+function gatherGroup(part: GroupSummary, before: GatheredGroup | undefined): GatheredGroup {
   const offsets = before?.offsets ?? new Map<string, number[]>();
   for (const topic of part.topics) offsets.getOrInsert(topic, []);
   for (const { partition: place, offset } of part.offsets)

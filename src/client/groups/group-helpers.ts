@@ -2,7 +2,7 @@
 // their count and progress. Nodes know nothing of these links, which are only names. So the client
 // removes finished retries with their group, corrects the count, and says what becomes of waiting work.
 
-import type { Group } from "../../api/proto/generated/messages.ts";
+import type { GroupSummary } from "../../api/proto/generated/messages.ts";
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { RPC } from "../../api/proto/rpcs.ts";
 import { PROGRESS_SUFFIX, parseRetryTopic, waitingGroupOf } from "../../core/base/dead-letters.ts";
@@ -119,7 +119,7 @@ export class GroupHelpers {
     return [...(await this.#effectsOfDeleting(group, {})), ...leftBehind(retryTopicsOf(group))];
   }
 
-  async #effectsOfDeleting(group: Group, until: Until): Promise<string[]> {
+  async #effectsOfDeleting(group: GroupSummary, until: Until): Promise<string[]> {
     const fate = `a new group ${group.name} runs what waits there, unless you delete that topic`;
     const effects = await this.#describeRetries(retryTopicsOf(group), fate, until);
     const topic = group.topics.find((name) => waitingGroupOf(name) === group.name);
@@ -368,7 +368,7 @@ export class GroupHelpers {
   }
 
   /** Finds the group of a retry topic, whose name may have only a hash of the group's. */
-  async #ownerOf(topic: string, { signal }: Until): Promise<Group | undefined> {
+  async #ownerOf(topic: string, { signal }: Until): Promise<GroupSummary | undefined> {
     const owner = parseRetryTopic(topic)?.owner ?? "";
     const named = await orElse(findGroup(this.client, owner, signal), undefined);
     if (named !== undefined) return named;
@@ -380,7 +380,7 @@ export class GroupHelpers {
   }
 }
 
-function retryTopicsOf({ name, topics }: Group): string[] {
+function retryTopicsOf({ name, topics }: GroupSummary): string[] {
   return topics.filter((topic) => parseRetryTopic(topic)?.owner === ownerOf(name));
 }
 

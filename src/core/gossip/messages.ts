@@ -217,7 +217,7 @@ export interface Query {
   readonly timeoutNanos: number;
 }
 
-export interface QueryResponse {
+export interface QueryResponseMessage {
   readonly kind: "query-response";
   readonly time: LamportTime;
   readonly id: number;
@@ -237,4 +237,10 @@ export interface RelayMessage {
 }
 
 export type SerfMessage =
-  LeaveIntent | JoinIntent | SerfState | UserEventMessage | Query | QueryResponse | RelayMessage;
+  | LeaveIntent
+  | JoinIntent
+  | SerfState
+  | UserEventMessage
+  | Query
+  | QueryResponseMessage
+  | RelayMessage;

@@ -37,7 +37,7 @@ export interface JoinRequest extends FromMember, Timeouts {
  * Says that a member is alive. The answer says what the member owns. It waits until something has
  * changed, or `waitMs` have passed.
  */
-export interface HeartbeatRequest extends FromMember {
+export interface GroupHeartbeat extends FromMember {
   readonly kind: "heartbeat";
   /** The generation and version of the last answer. */
   readonly generation: number;
@@ -69,7 +69,7 @@ export interface ConsumerHeartbeatRequest extends FromMember {
 }
 
 /** Any kind of member leaves. A static member may be named by its instance only. */
-export interface LeaveRequest extends FromMember {
+export interface GroupLeave extends FromMember {
   readonly kind: "leave";
 }
 
@@ -107,7 +107,7 @@ export interface ClassicHeartbeatRequest extends FromMember {
 
 export type ClassicRequest = ClassicJoinRequest | ClassicSyncRequest | ClassicHeartbeatRequest;
 export type GroupRequest =
-  JoinRequest | HeartbeatRequest | ConsumerHeartbeatRequest | LeaveRequest | ClassicRequest;
+  JoinRequest | GroupHeartbeat | ConsumerHeartbeatRequest | GroupLeave | ClassicRequest;
 
 /** What a member owns. */
 export interface Assigned {

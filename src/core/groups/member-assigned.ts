@@ -38,8 +38,8 @@ import type {
   ClassicJoinRequest,
   ClassicSyncRequest,
   DescribedGroup,
+  GroupLeave,
   GroupRequest,
-  LeaveRequest,
   Timeouts,
 } from "./group-requests.ts";
 import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
@@ -498,7 +498,7 @@ export class MemberAssignedGroup implements LedGroup {
     return true;
   }
 
-  #leave(now: Instant, id: RequestId, request: LeaveRequest): void {
+  #leave(now: Instant, id: RequestId, request: GroupLeave): void {
     const { member, instance } = request;
     const found =
       this.#members.get(member) ?? (member === "" ? this.#findInstance(instance) : null);

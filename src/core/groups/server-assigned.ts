@@ -31,10 +31,10 @@ import type {
   Assigned,
   ConsumerHeartbeatRequest,
   DescribedGroup,
+  GroupHeartbeat,
+  GroupLeave,
   GroupRequest,
-  HeartbeatRequest,
   JoinRequest,
-  LeaveRequest,
   Timeouts,
 } from "./group-requests.ts";
 import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
@@ -218,7 +218,7 @@ export class ServerAssignedGroup implements LedGroup {
     this.#remove(former, { code: "instance-replaced", instance: former.instance ?? "" });
   }
 
-  #beat(now: Instant, id: RequestId, request: HeartbeatRequest): void {
+  #beat(now: Instant, id: RequestId, request: GroupHeartbeat): void {
     const member = this.#members.get(request.member);
     if (member === undefined || member.consumer !== undefined) {
       this.#refuse(id, member ? OTHER_CLIENT : this.#unknownMemberFault(request));
@@ -319,7 +319,7 @@ export class ServerAssignedGroup implements LedGroup {
     this.#changed(now);
   }
 
-  #leave(now: Instant, id: RequestId, request: LeaveRequest): void {
+  #leave(now: Instant, id: RequestId, request: GroupLeave): void {
     const member =
       request.member === ""
         ? this.#findInstance(request.instance)

@@ -22,7 +22,7 @@ import type { MemberProtocol } from "../entries/groups.ts";
 import type { FetchedBatch, JoinFormat } from "../entries/joining/joined-batch.ts";
 import {
   DEFAULT_TOPIC,
-  type OffloadSizes,
+  type OffloadTotals,
   type PartitionInfo,
   type RecordBounds,
   type TopicInfo,
@@ -336,7 +336,7 @@ export type Answer =
       readonly sizes: ReadonlyMap<PartitionId, number>;
       readonly diskSizes: ReadonlyMap<PartitionId, number>;
       /** By id, the topics that have objects or waiting records. */
-      readonly offloaded?: ReadonlyMap<number, OffloadSizes>;
+      readonly offloaded?: ReadonlyMap<number, OffloadTotals>;
     }
   | { readonly kind: "unlisted"; readonly requestId: RequestId; readonly names: readonly string[] }
   | {

@@ -28,7 +28,7 @@ import {
 import type { LogPoint } from "../entries/entry.ts";
 import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../entries/topics.ts";
 import { type AccessCheckpoint, decodeAccess, encodeAccess } from "./access.ts";
-import type { Cursor } from "./cursors.ts";
+import type { StoredCursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
 import { decodeKeys, encodeKeys, type KeyRow } from "./idempotency-keys.ts";
 import { type ClockGap, decodeGaps, encodeGaps } from "./idle-clock.ts";
@@ -75,7 +75,7 @@ export interface CheckpointState {
   /** Sorted by id. */
   readonly producers: readonly ProducerState[];
   /** Sorted by name. */
-  readonly cursors: readonly Cursor[];
+  readonly cursors: readonly StoredCursor[];
   /** Null for a log that has never had a topic or a consumer group. */
   readonly topics: TopicsCheckpoint | null;
   /** Sorted by name; none without `topics`. */
@@ -159,13 +159,13 @@ function* encodeCore(state: Core): Steps<Uint8Array[]> {
   return [head, membership, fence, cursors, ...topicParts, groups, ...middle, machine];
 }
 
-function* encodeCursors(cursors: readonly Cursor[]): Steps<Uint8Array> {
+function* encodeCursors(cursors: readonly StoredCursor[]): Steps<Uint8Array> {
   const parts: Uint8Array[] = [];
   yield* inSlices(cursors, 64, (slice) => parts.push(concat(slice.map(encodeCursor))));
   return concat(parts);
 }
 
-function encodeCursor({ name, offset, ttlMs, timestamp, index }: Cursor): Uint8Array {
+function encodeCursor({ name, offset, ttlMs, timestamp, index }: StoredCursor): Uint8Array {
   const text = encodeUtf8(name);
   const part = new Uint8Array(CURSOR_BYTES + text.length);
   const view = viewOf(part);
@@ -256,9 +256,14 @@ function decodeCore(bytes: FrozenBytes): Core | null {
 }
 
 /** Decodes [from, to). Null unless it has exactly `count` cursors. */
-function cursorsIn(bytes: FrozenBytes, from: number, to: number, count: number): Cursor[] | null {
+function cursorsIn(
+  bytes: FrozenBytes,
+  from: number,
+  to: number,
+  count: number,
+): StoredCursor[] | null {
   const view = viewOf(bytes);
-  const cursors: Cursor[] = [];
+  const cursors: StoredCursor[] = [];
   let at = from;
   while (at < to) {
     const nameAt = at + CURSOR_BYTES;

@@ -8,7 +8,7 @@ import type { Control } from "../entries/entry.ts";
 import { type History, VersionedMap } from "./history.ts";
 import { ROW_BYTES, weighText } from "./row-bytes.ts";
 
-export interface Cursor {
+export interface StoredCursor {
   readonly name: string;
   /** The offset that the consumer reads next. */
   readonly offset: Offset;
@@ -24,14 +24,14 @@ export type CursorControl = Extract<Control, { kind: "cursor" }>;
 
 export class CursorTable {
   readonly #cursorsMax: number;
-  readonly #byName: VersionedMap<string, Cursor>;
+  readonly #byName: VersionedMap<string, StoredCursor>;
 
-  constructor(history: History, cursorsMax: number, cursors: readonly Cursor[]) {
+  constructor(history: History, cursorsMax: number, cursors: readonly StoredCursor[]) {
     this.#cursorsMax = cursorsMax;
     this.#byName = new VersionedMap(
       history,
       undefined,
-      ({ name }: Cursor) => ROW_BYTES.cursor + weighText(name),
+      ({ name }: StoredCursor) => ROW_BYTES.cursor + weighText(name),
     );
     for (const cursor of cursors) this.#byName.set(cursor.name, cursor);
   }
@@ -54,7 +54,7 @@ export class CursorTable {
   }
 
   /** The cursors with these names after the entry at `index`, or all by name. Some may be expired. */
-  at(index: LogIndex, names: readonly string[] | null = null): Cursor[] {
+  at(index: LogIndex, names: readonly string[] | null = null): StoredCursor[] {
     if (names !== null) return names.flatMap((name) => this.#byName.get(name, index) ?? []);
     return this.#byName.values(index).sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -93,8 +93,8 @@ export class CursorTable {
   }
 
   /** Does not depend on the order in the map, which may differ between nodes. */
-  #firstToExpire(): Cursor {
-    let first: Cursor | null = null;
+  #firstToExpire(): StoredCursor {
+    let first: StoredCursor | null = null;
     for (const cursor of this.#byName.values()) {
       if (first === null || isBefore(cursor, first)) first = cursor;
     }
@@ -103,16 +103,16 @@ export class CursorTable {
   }
 }
 
-function expiryOf({ ttlMs, timestamp }: Cursor): number {
+function expiryOf({ ttlMs, timestamp }: StoredCursor): number {
   return ttlMs === 0 ? Number.MAX_SAFE_INTEGER : timestamp + ttlMs;
 }
 
-function isBefore(a: Cursor, b: Cursor): boolean {
+function isBefore(a: StoredCursor, b: StoredCursor): boolean {
   const [x, y] = [expiryOf(a), expiryOf(b)];
   return x === y ? a.name < b.name : x < y;
 }
 
 /** `now` is log time. */
-export function isExpired(cursor: Cursor, now: WallMs): boolean {
+export function isExpired(cursor: StoredCursor, now: WallMs): boolean {
   return expiryOf(cursor) <= now;
 }

@@ -25,7 +25,7 @@ export interface Point {
   readonly site: string;
 }
 
-export interface PlannedFault extends Point {
+export interface ProgramFault extends Point {
   readonly kind: ProgramFaultKind;
   /** The visit of the point, counted from the start of the run or of the previous fault. */
   readonly nth: number;
@@ -36,7 +36,7 @@ export interface PlannedFault extends Point {
 }
 
 /** The faults of one run, in order. */
-export type ProgramFaultPlan = readonly PlannedFault[];
+export type ProgramFaultPlan = readonly ProgramFault[];
 
 const POINTS: Readonly<Record<Point["at"], string>> = {
   "before-append": "just before an append to",
@@ -65,13 +65,13 @@ export function describePoint({ at, site }: Point): string {
 }
 
 /** Says when a fault strikes, for the story. `call` is the name of the call at its point. */
-export function describeMoment(fault: PlannedFault, call: string | null = null): string {
+export function describeMoment(fault: ProgramFault, call: string | null = null): string {
   const point = `${describePoint(fault)} (#${fault.nth}${call === null ? "" : `: ${call}`})`;
   return fault.afterMs ? point.replace(/^(just \w+|at)/, `${fault.afterMs} ms after`) : point;
 }
 
 /** Such as `crash@after-commit:orders#3` or `pause/5000ms@after-fetch:orders#1+120ms`. */
-export function formatFault({ kind, forMs, at, site, nth, afterMs }: PlannedFault): string {
+export function formatFault({ kind, forMs, at, site, nth, afterMs }: ProgramFault): string {
   const duration = forMs ? `/${forMs}ms` : "";
   const delay = afterMs ? `+${afterMs}ms` : "";
   return `${kind}${duration}@${at}:${site}#${nth}${delay}`;
@@ -82,7 +82,7 @@ export function isKind(text: string): text is ProgramFaultKind {
 }
 
 /** Returns the fault, or what is wrong with the text. */
-export function parseFault(text: string): PlannedFault | string {
+export function parseFault(text: string): ProgramFault | string {
   const [, kind, forMs, at = "", site = "", nth = "1", afterMs] = NOTATION.exec(text) ?? [];
   if (kind === undefined)
     return `expected a fault such as crash@after-commit:orders#2, got "${text}"`;

@@ -2,7 +2,7 @@
 // the check has passed throughout a silence. A single check could pass before a duplicate arrives.
 
 import { limitMsOf } from "./options.ts";
-import type { Stage } from "./stage.ts";
+import type { TestStage } from "./stage.ts";
 import type { Supervisor } from "./supervisor.ts";
 import { POLL_MS, until } from "./waiting.ts";
 
@@ -22,7 +22,7 @@ const RETRY_MS = { first: 100, max: 2000 };
 /** The first run knows no habits yet, so it waits longer. */
 const FIRST_QUIET_MS = 2000;
 
-export async function judge(stage: Stage, supervisor: Supervisor): Promise<Judgement> {
+export async function judge(stage: TestStage, supervisor: Supervisor): Promise<Judgement> {
   const { story, options, habits, signal } = stage;
   const quietMs = Math.max(options.quietMs, habits?.quietMs ?? FIRST_QUIET_MS);
   const patienceMs = Math.max(options.patienceMs, quietMs);
@@ -62,7 +62,7 @@ export async function judge(stage: Stage, supervisor: Supervisor): Promise<Judge
 }
 
 /** Checks a job that has exited. Records that it sent with `acks=0` may still be on their way. */
-async function checkEnded(stage: Stage): Promise<string[] | null> {
+async function checkEnded(stage: TestStage): Promise<string[] | null> {
   if ((await stage.check()) === null) return null;
   await stage.sleep(stage.options.quietMs);
   return stage.check();

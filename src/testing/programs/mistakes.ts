@@ -3,7 +3,7 @@
 
 import type { ClientView } from "../proxy/client-view.ts";
 import { InvalidTest } from "./options.ts";
-import type { Stage } from "./stage.ts";
+import type { TestStage } from "./stage.ts";
 import type { Instance, Supervisor } from "./supervisor.ts";
 
 /** What shells, interpreters and build tools print about a script that is missing or mistyped. */
@@ -47,7 +47,7 @@ export function checkBackendsAreCalled({ backends }: Instance, { visits }: Super
 }
 
 /** Says why a program that has connected has met no record. */
-export async function explainIdleness(stage: Stage, view: ClientView): Promise<string[]> {
+export async function explainIdleness(stage: TestStage, view: ClientView): Promise<string[]> {
   const counts = await stage.cluster.countRecords();
   const filled = [...counts.keys()].filter((topic) => counts.get(topic) !== 0);
   const skipped = filled.find((topic) => view.fetchedTopics.has(topic));
@@ -97,7 +97,7 @@ export function warningsAboutGroups(
 
 /** A named topic that is unused, next to one that was created on first use, is likely a typo. */
 export function warningsAboutTopics(
-  { options }: Stage,
+  { options }: TestStage,
   { fetchedTopics }: ClientView,
   counts: ReadonlyMap<string, number>,
 ): string[] {

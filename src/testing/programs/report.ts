@@ -4,7 +4,7 @@ import {
   describePoint,
   formatFault,
   isCall,
-  type PlannedFault,
+  type ProgramFault,
   type ProgramFaultKind,
 } from "./faults.ts";
 import type { Habits } from "./habits.ts";
@@ -15,7 +15,7 @@ import { seconds } from "./waiting.ts";
 
 export interface ProgramReport {
   readonly planned: number;
-  readonly runs: readonly RunReport[];
+  readonly runs: readonly ProgramRunReport[];
   /** The number of faults that have struck, by kind. */
   readonly struck: Partial<Record<ProgramFaultKind, number>>;
   readonly coverage: {
@@ -32,7 +32,7 @@ export interface ProgramReport {
   readonly unseen: readonly string[];
 }
 
-export interface RunReport extends Pick<RunResult, "number" | "verdict" | "ms"> {
+export interface ProgramRunReport extends Pick<RunResult, "number" | "verdict" | "ms"> {
   readonly faults: readonly string[];
 }
 
@@ -70,7 +70,7 @@ export function reportOf(search: Search): ProgramReport {
   };
 }
 
-export function runReportOf({ number, verdict, ms, plan }: RunResult): RunReport {
+export function runReportOf({ number, verdict, ms, plan }: RunResult): ProgramRunReport {
   return { number, verdict, ms, faults: plan.map(formatFault) };
 }
 
@@ -82,11 +82,11 @@ function failureReportOf(result: RunResult, jobs: number): FailureReport {
   return { number, faults: struckIn(result).map(formatFault), story, check, output, hints, folder };
 }
 
-function struckIn({ plan, struck }: RunResult): PlannedFault[] {
+function struckIn({ plan, struck }: RunResult): ProgramFault[] {
   return plan.slice(0, struck);
 }
 
-function goalOf(fault: PlannedFault): string {
+function goalOf(fault: ProgramFault): string {
   return `${fault.kind} ${fault.afterMs ? "during the work" : describePoint(fault)}`;
 }
 

@@ -11,7 +11,7 @@ import { type Judgement, judge } from "./judge.ts";
 import { checkBackendsAreUp, checkScript, warningsAboutAcks } from "./mistakes.ts";
 import { InvalidTest } from "./options.ts";
 import { awaitWork, learnHabits, timeWork } from "./recording.ts";
-import { type RunInput, Stage } from "./stage.ts";
+import { type RunInput, TestStage } from "./stage.ts";
 import { Strikes } from "./strikes.ts";
 import { type Instance, Supervisor } from "./supervisor.ts";
 
@@ -56,7 +56,7 @@ export async function run(
   const folder = await mkdtemp(path.join(tmpdir(), "cairn-test-"));
   let result: RunResult | undefined;
   try {
-    const stage = new Stage(input, await startCluster({ nodes, topics }), folder);
+    const stage = new TestStage(input, await startCluster({ nodes, topics }), folder);
     const abort = (): void => stage.abort(signal.reason);
     signal.addEventListener("abort", abort);
     try {
@@ -85,7 +85,7 @@ export function removeFolder(folder: string): Promise<void> {
  * Runs the setup, and in the first two runs the check, whose complaint it returns. A check that
  * passes already would pass whatever the program does.
  */
-async function prepare(stage: Stage, number: number): Promise<string[]> {
+async function prepare(stage: TestStage, number: number): Promise<string[]> {
   await stage.setUp();
   const complaint = number > 1 ? [] : await stage.check();
   if (complaint !== null) return complaint;
@@ -102,7 +102,7 @@ async function prepare(stage: Stage, number: number): Promise<string[]> {
 }
 
 async function perform(
-  stage: Stage,
+  stage: TestStage,
   plan: ProgramFaultPlan,
 ): Promise<Omit<RunResult, "number" | "folder">> {
   const { story } = stage;

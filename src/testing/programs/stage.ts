@@ -22,7 +22,7 @@ export interface RunInput {
   readonly number: number;
 }
 
-export class Stage {
+export class TestStage {
   readonly options: TestOptions;
   readonly habits: Habits | null;
   readonly cluster: RunCluster;

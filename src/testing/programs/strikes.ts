@@ -5,18 +5,18 @@ import { EarlyCommits } from "./early-commits.ts";
 import {
   describeMoment,
   isCall,
-  type PlannedFault,
   type Point,
+  type ProgramFault,
   type ProgramFaultPlan,
   STALL_MS,
 } from "./faults.ts";
-import type { Stage } from "./stage.ts";
+import type { TestStage } from "./stage.ts";
 import type { Faults, Instance, Supervisor } from "./supervisor.ts";
 import { seconds, until, within } from "./waiting.ts";
 
 interface Strike {
   readonly instance: Instance;
-  readonly fault: PlannedFault;
+  readonly fault: ProgramFault;
   /** Adds the fault's line to the story. */
   narrate(text: string): void;
   /** Lets the message or mark at the point go on. */
@@ -31,7 +31,7 @@ const TAKEOVER_QUIET_MS = 100;
 export class Strikes implements Faults {
   struck = 0;
   readonly earlyCommits = new EarlyCommits();
-  readonly #stage: Stage;
+  readonly #stage: TestStage;
   readonly #supervisor: Supervisor;
   readonly #plan: ProgramFaultPlan;
   /** The instances that are frozen or cut off. No further fault is aimed at them. */
@@ -40,7 +40,7 @@ export class Strikes implements Faults {
   #lasting = 0;
   #endedAt = 0;
 
-  constructor(stage: Stage, supervisor: Supervisor, plan: ProgramFaultPlan) {
+  constructor(stage: TestStage, supervisor: Supervisor, plan: ProgramFaultPlan) {
     this.#stage = stage;
     this.#supervisor = supervisor;
     this.#plan = plan;
@@ -74,7 +74,7 @@ export class Strikes implements Faults {
 
   async #strike(
     instance: Instance,
-    fault: PlannedFault,
+    fault: ProgramFault,
     call: string | null,
     decide: (passes: boolean) => void,
   ): Promise<void> {
@@ -163,7 +163,7 @@ export class Strikes implements Faults {
     await this.#restart(instance, fault);
   }
 
-  async #restart({ number }: Instance, { forMs = 0 }: PlannedFault): Promise<void> {
+  async #restart({ number }: Instance, { forMs = 0 }: ProgramFault): Promise<void> {
     await this.#stage.sleep(forMs);
     await this.#supervisor.start(number);
   }
@@ -236,11 +236,11 @@ export class Strikes implements Faults {
     this.#stage.story.add("the crashed node is back");
   }
 
-  #outage({ forMs }: PlannedFault): Promise<void> {
+  #outage({ forMs }: ProgramFault): Promise<void> {
     return this.#stage.sleep(forMs ?? this.#stage.options.outageMs);
   }
 
-  async #stayAway(instance: Instance, fault: PlannedFault): Promise<void> {
+  async #stayAway(instance: Instance, fault: ProgramFault): Promise<void> {
     this.#away.add(instance);
     if (fault.forMs || !this.#stage.habits?.groups) await this.#outage(fault);
     else await this.#takeOver(instance, fault);
@@ -248,7 +248,7 @@ export class Strikes implements Faults {
   }
 
   /** Ends when a second instance has done the work, has ended, or is stuck, as behind a lock. */
-  async #takeOver({ name, proxy }: Instance, { kind }: PlannedFault): Promise<void> {
+  async #takeOver({ name, proxy }: Instance, { kind }: ProgramFault): Promise<void> {
     const { cluster, story, options, habits, signal } = this.#stage;
     const supervisor = this.#supervisor;
     const { view } = proxy;
@@ -280,7 +280,7 @@ export class Strikes implements Faults {
  * Returns the point at which the fault begins. A crash after an append or a commit kills the process
  * while its request is on the way, because its other threads would go on working during the fsync.
  */
-function triggerOf({ kind, at, afterMs }: PlannedFault): Point["at"] {
+function triggerOf({ kind, at, afterMs }: ProgramFault): Point["at"] {
   if (kind !== "crash" || afterMs) return at;
   if (at === "after-append") return "before-append";
   return at === "after-commit" ? "before-commit" : at;

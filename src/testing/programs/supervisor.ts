@@ -11,7 +11,7 @@ import { Visits } from "./habits.ts";
 import { MarkServer } from "./marks.ts";
 import { InvalidTest } from "./options.ts";
 import type { ShellCommand } from "./shell-command.ts";
-import type { Stage } from "./stage.ts";
+import type { TestStage } from "./stage.ts";
 import { until } from "./waiting.ts";
 
 /** One life of the program. A restart makes a new one with the same number. */
@@ -58,14 +58,14 @@ export class Supervisor {
   /** Whether the program keeps failing, and is no longer restarted. */
   hasGivenUp = false;
   readonly faults: Faults;
-  readonly #stage: Stage;
+  readonly #stage: TestStage;
   /** The times of the failed exits that no fault explains. */
   readonly #failures: number[] = [];
   readonly #absentBackends = new Set<string>();
   #restarts = 0;
   #lag = { at: 0, hasLag: true };
 
-  constructor(stage: Stage, faultsOf: (supervisor: Supervisor) => Faults) {
+  constructor(stage: TestStage, faultsOf: (supervisor: Supervisor) => Faults) {
     this.#stage = stage;
     this.faults = faultsOf(this);
   }

@@ -3,7 +3,7 @@
 
 import {
   formatFault,
-  type PlannedFault,
+  type ProgramFault,
   type ProgramFaultKind,
   type ProgramFaultPlan,
   STALL_MS,
@@ -80,11 +80,11 @@ function visit(
   kind: ProgramFaultKind,
   { at, site, visits }: VisitedPoint,
   share: number,
-): PlannedFault {
+): ProgramFault {
   return { kind, at, site, nth: Math.max(1, Math.round(share * visits)) };
 }
 
-function timed(kind: ProgramFaultKind, { start, workMs }: Habits, share: number): PlannedFault {
+function timed(kind: ProgramFaultKind, { start, workMs }: Habits, share: number): ProgramFault {
   return { ...visit(kind, start, FIRST), afterMs: Math.max(1, Math.round(share * workMs)) };
 }
 
@@ -162,7 +162,7 @@ function timerCommits(habits: Habits): ProgramFaultPlan[] {
   const dueMs = firstCommitMsOf(habits);
   if (dueMs < Math.max(COMMIT_TIMER_MS_MIN, workMs / 2)) return [];
   const overdueMs = dueMs + 1000;
-  const pauses: PlannedFault[] = [
+  const pauses: ProgramFault[] = [
     // The timer fires a little after these pauses.
     ...[0.3, 0.45, 0.6].map((share) => ({
       ...timed("pause", habits, share / 4),
@@ -177,7 +177,7 @@ function timerCommits(habits: Habits): ProgramFaultPlan[] {
 /** Crashes the second instance half-way, so that the first gets partitions back that have moved on. */
 function returns(habits: Habits, points: readonly VisitedPoint[]): ProgramFaultPlan[] {
   const frequent = points.find(({ visits }) => visits >= 8);
-  const aim = (kind: ProgramFaultKind, share: number): PlannedFault =>
+  const aim = (kind: ProgramFaultKind, share: number): ProgramFault =>
     frequent ? visit(kind, frequent, share) : timed(kind, habits, share);
   // The second instance may take the partitions in another order, so it crashes early or late.
   return [0.25, 0.35, 0.45, 0.75, 0.85, 0.95].map((share) => [

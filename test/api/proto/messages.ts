@@ -1,6 +1,8 @@
 // All messages that a client or a server decodes, and random contents for any of them.
 
 import type protobuf from "protobufjs";
+// @ts-expect-error The script has no types.
+import { RENAMED } from "../../../scripts/codecs.mjs";
 import * as appends from "../../../src/api/proto/cairn-append.ts";
 import * as reads from "../../../src/api/proto/cairn-read.ts";
 import * as generated from "../../../src/api/proto/generated/messages.ts";
@@ -19,7 +21,8 @@ const LOG_V1 = ["GetServersRequest", "GetServersResponse", "Server"];
 
 /** By the full name of the message. */
 export const GENERATED_CODECS: Readonly<Record<string, AnyCodec>> = Object.fromEntries(
-  Object.entries(generated).flatMap(([name, codec]) => {
+  Object.entries(generated).flatMap(([typeName, codec]) => {
+    const name = Object.keys(RENAMED).find((each) => RENAMED[each] === typeName) ?? typeName;
     return "decode" in codec
       ? [[`${LOG_V1.includes(name) ? "log" : "cairn"}.v1.${name}`, codec]]
       : [];

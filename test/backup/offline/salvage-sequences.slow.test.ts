@@ -8,7 +8,11 @@ import { readPartition } from "../../../sim/fuzzers/salvage/audit.ts";
 import { copyOf, planFor } from "../../../sim/fuzzers/salvage/command.ts";
 import { framesIn } from "../../../sim/fuzzers/salvage/damage.ts";
 import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
-import { appendOf, startWriters, type Writer } from "../../../sim/fuzzers/salvage/workload.ts";
+import {
+  appendOf,
+  type SalvageWriter,
+  startWriters,
+} from "../../../sim/fuzzers/salvage/workload.ts";
 import type { DiskImage } from "../../../sim/world/disk-view.ts";
 import { runRecover } from "../../../src/cli/storage/recover.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
@@ -61,7 +65,7 @@ function salvaged(image: DiskImage, nth: number, wallMs: WallMs): DiskImage {
 }
 
 function transact(node: SoleNode, key: string, outcome: "commit" | "abort"): void {
-  const [{ id, by }] = startWriters(node, new Prng(key)) as [Writer];
+  const [{ id, by }] = startWriters(node, new Prng(key)) as [SalvageWriter];
   const draft = { ...batchOf(node, key), ...by, sequence: 0, transaction: "records" } as const;
   node.get("appended", { ...appendOf(draft, place), transaction: { id, isImplicit: true } });
   const change = { kind: "end", id, by, outcome, raisesEpoch: false, commits: [] } as const;

@@ -19,7 +19,7 @@ import {
   QUERY_ACK,
   QUERY_NO_BROADCAST,
   type Query,
-  type QueryResponse,
+  type QueryResponseMessage,
   type RelayMessage,
 } from "../../../src/core/gossip/messages.ts";
 import {
@@ -105,7 +105,7 @@ function reported(subject: Subject): Query {
   if (first === undefined) throw new Error("no query was told");
   return first;
 }
-const responseTo = (asked: Query, host: number, flags = 0): QueryResponse => ({
+const responseTo = (asked: Query, host: number, flags = 0): QueryResponseMessage => ({
   kind: "query-response",
   time: asked.time,
   id: asked.id,
@@ -147,7 +147,7 @@ describe("a query of ours", () => {
     ask(subject, { filters: [{ kind: "nodes", nodes: [id("n1"), id("n2")] }] });
     const asked = reported(subject);
     const seen: string[] = [];
-    const hear = (host: number, response: QueryResponse) => {
+    const hear = (host: number, response: QueryResponseMessage) => {
       subject.receiveSerf(host, response);
       seen.push(...outcome(subject.output.deliveries));
     };

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Copy } from "../../../sim/fuzzers/archive/copy.ts";
-import { History } from "../../../sim/fuzzers/archive/history.ts";
+import { ArchiveHistory } from "../../../sim/fuzzers/archive/history.ts";
 import { pointAt } from "../../../sim/fuzzers/log/log-model.ts";
 import { NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -36,7 +36,7 @@ test.each([
   ["otherwise leaves the reserve to trims", false],
 ])("on a full disk, the compaction of mostly live files %s", (_, wasAbsent) => {
   // This history has no sparse file, whose merge would make room for the others.
-  const [history, prng] = [new History(), new Prng("4")];
+  const [history, prng] = [new ArchiveHistory(), new Prng("4")];
   while (history.entries.length < 60) history.extend(prng);
   const copy = new Copy(history, prng);
   const { host } = copy;

@@ -1,7 +1,7 @@
 // Linearizable reads at servers that do not lead (thesis, 6.4). The leader determines the index;
 // the client determines the deadline.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../../sim/fuzzers/raft/cluster.ts";
+import { RaftCluster } from "../../../sim/fuzzers/raft/cluster.ts";
 import type { Instant, Micros } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { type Entry, pointAfter } from "../../../src/core/entries/entry.ts";
@@ -252,7 +252,7 @@ describe("a read at a leader", () => {
 });
 
 test("reads at all servers see everything that was committed before them, across elections", () => {
-  const cluster = new Cluster(3, 1);
+  const cluster = new RaftCluster(3, 1);
   expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
   for (let round = 0; round < 6; round++) {
     const leader = cluster.leader();

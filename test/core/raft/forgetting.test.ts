@@ -3,7 +3,7 @@
 // would report. Afterwards the cluster must converge.
 
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../../sim/fuzzers/raft/cluster.ts";
+import { RaftCluster } from "../../../sim/fuzzers/raft/cluster.ts";
 import { playScript } from "./script.ts";
 
 /** The servers that lead after the script, each with its commit index. */
@@ -118,8 +118,8 @@ test.each([
 });
 
 describe("moved disks", () => {
-  function moved(voters: number, count: number): Cluster {
-    const cluster = new Cluster(voters, 1);
+  function moved(voters: number, count: number): RaftCluster {
+    const cluster = new RaftCluster(voters, 1);
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
     for (const node of cluster.nodes.slice(0, count)) cluster.putBack(node);
     return cluster;

@@ -26,7 +26,7 @@
 //   status                              one line per node
 //   peers NODE                          the leader's progress with each peer
 
-import { Cluster, type ClusterNode } from "../../../sim/fuzzers/raft/cluster.ts";
+import { type ClusterNode, RaftCluster } from "../../../sim/fuzzers/raft/cluster.ts";
 import { describeStatus } from "../../../sim/fuzzers/raft/describe.ts";
 import { storeHardState } from "../../../sim/fuzzers/raft/host-moves.ts";
 import type { Instant, MemberId } from "../../../src/core/base/ids.ts";
@@ -48,14 +48,14 @@ export function playScript(script: string): string {
 }
 
 class Player {
-  #cluster = new Cluster(1);
-  readonly #held: Cluster["mail"] = [];
+  #cluster = new RaftCluster(1);
+  readonly #held: RaftCluster["mail"] = [];
 
   play(line: string): string[] {
     const [command = "", ...text] = line.split(/\s+/);
     if (command === "nodes") {
       const [voters = 1, learners = 0, joiners = 0] = text.map(Number);
-      this.#cluster = new Cluster(voters, learners, {}, joiners);
+      this.#cluster = new RaftCluster(voters, learners, {}, joiners);
       return [];
     }
     this.#cluster.story = command === "elect" ? null : [];

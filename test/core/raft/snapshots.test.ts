@@ -1,7 +1,7 @@
 // Peers that need trimmed entries get a snapshot (paper, section 7), which never removes anything
 // that is committed or newer.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../../sim/fuzzers/raft/cluster.ts";
+import { RaftCluster } from "../../../sim/fuzzers/raft/cluster.ts";
 import { EMPTY_BYTES } from "../../../src/core/base/encoding/bytes.ts";
 import type { Membership } from "../../../src/core/entries/cluster-members.ts";
 import {
@@ -362,7 +362,7 @@ describe("a leader whose log is trimmed", () => {
 });
 
 test("a server that was down during a trim gets a checkpoint, then the entries", () => {
-  const cluster = new Cluster(3);
+  const cluster = new RaftCluster(3);
   expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
   const leader = cluster.leader();
   const down = cluster.nodes.find((node) => node !== leader);

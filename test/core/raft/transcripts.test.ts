@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { Cluster, type ClusterNode } from "../../../sim/fuzzers/raft/cluster.ts";
+import { type ClusterNode, RaftCluster } from "../../../sim/fuzzers/raft/cluster.ts";
 import { playScript } from "./script.ts";
 
 const SCRIPTS = path.join(import.meta.dirname, "scripts");
@@ -22,8 +22,8 @@ describe("the script", () => {
 });
 
 /** Runs the cluster until it has converged, without recording that. */
-function converged(voters: number): { cluster: Cluster; leader: ClusterNode } {
-  const cluster = new Cluster(voters);
+function converged(voters: number): { cluster: RaftCluster; leader: ClusterNode } {
+  const cluster = new RaftCluster(voters);
   expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
   const leader = cluster.leader();
   if (leader === null) throw new Error("no leader");
@@ -31,12 +31,12 @@ function converged(voters: number): { cluster: Cluster; leader: ClusterNode } {
   return { cluster, leader };
 }
 
-function storyOf(cluster: Cluster): string {
+function storyOf(cluster: RaftCluster): string {
   return `${(cluster.story ?? []).join("\n")}\n`;
 }
 
 test("three servers elect a leader and commit its first entry", async () => {
-  const cluster = new Cluster(3);
+  const cluster = new RaftCluster(3);
   cluster.story = [];
   expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
   await expect(storyOf(cluster)).toMatchFileSnapshot("transcripts/election.txt");

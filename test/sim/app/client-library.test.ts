@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { BadPlan, type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
-import { type Environment, ProgramHost, sleep } from "../../../sim/programs/program-host.ts";
+import { type ProgramEnvironment, ProgramHost, sleep } from "../../../sim/programs/program-host.ts";
 import { drawSeed, runPlan, runPlanAsync } from "../../../sim/sim.ts";
 import { World } from "../../../sim/world.ts";
 import { type CairnClient, CairnError } from "../../../src/client/client.ts";
@@ -12,9 +12,9 @@ import { cases, someOf } from "../../effort.ts";
 type InjectedFaults = PlanDraft["mishaps"];
 
 interface Programs {
-  readonly client: Environment["connect"];
+  readonly client: ProgramEnvironment["connect"];
   readonly isRough: () => boolean;
-  readonly computers: Environment["context"]["computers"];
+  readonly computers: ProgramEnvironment["context"]["computers"];
 }
 
 const EMPTY = { format: 1, seed: "1", nodes: 3, operations: [], mishaps: [], healAtMs: 500 };
@@ -22,7 +22,7 @@ const random = () => Math.random();
 
 /** The run ends with the program: auditors would not know its records. */
 async function runProgram(draft: Partial<PlanDraft>, work: (parts: Programs) => Promise<void>) {
-  const program = async ({ connect, context, stage }: Environment) => {
+  const program = async ({ connect, context, stage }: ProgramEnvironment) => {
     const { computers } = context;
     await work({ client: connect, isRough: () => !context.isClosing, computers });
     stage.report({ property: "done", facts: [], at: stage.now, node: null });

@@ -6,7 +6,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type App, simulateApp } from "../../../sim/sim.ts";
-import { Story } from "../../../sim/tools/app/story/story.ts";
+import { AppStory } from "../../../sim/tools/app/story/story.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import { failureOf } from "./helpers.ts";
 
@@ -47,7 +47,7 @@ test("a failure has the process, its faults and its output", async () => {
 
 test("a merged line has its span and its gaps, and a commit follows the work before it", () => {
   const stage = { now: 0 as Instant };
-  const story = new Story(stage);
+  const story = new AppStory(stage);
   for (const nth of [0, 1, 2]) {
     stage.now = ((nth + 1) * 1_000_000) as Instant;
     if (nth > 0) story.offsets("w appends", 2 * nth, 2 * nth);

@@ -7,7 +7,7 @@ import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
 import { FuzzLedger } from "../../../sim/commands/fuzz-ledger.ts";
-import type { Profile } from "../../../sim/plan/profiles.ts";
+import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 
 let folder = "";
 let file = "";
@@ -19,7 +19,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-function open(build: string, from: number | null = null, profile: Profile = "swarm") {
+function open(build: string, from: number | null = null, profile: FaultProfile = "swarm") {
   return new FuzzLedger(file, build, profile, from);
 }
 

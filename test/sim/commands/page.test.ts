@@ -13,7 +13,7 @@ import { decodeActions, encodeActions, type UserAction } from "../../../sim/tool
 import { decodeAddress, encodeAddress, FIRST_PAGE } from "../../../sim/tools/page/address.ts";
 import { Engine, type RunSource } from "../../../sim/tools/page/engine.ts";
 import { sequenceOf } from "../../../sim/tools/page/sequence.ts";
-import { listTroubles, type Timeline } from "../../../sim/tools/page/timeline.ts";
+import { listTroubles, type RunTimeline } from "../../../sim/tools/page/timeline.ts";
 import { buildSwitched } from "../../suites/mutants/build.ts";
 import { applies, MUTANTS } from "../../suites/mutants/catalogue.ts";
 
@@ -23,23 +23,23 @@ const PLAYGROUND = { kind: "playground", seed: "1", nodes: 3 } as const;
 function timelineOf(
   actions: readonly UserAction[] | string,
   source: RunSource = PLAYGROUND,
-): Timeline {
+): RunTimeline {
   const list = typeof actions === "string" ? decodeActions(actions).actions : actions;
   return new Engine().run({ source, actions: list, openUntilMs: 9000 });
 }
 
-function runSeed(seed: string): Timeline {
+function runSeed(seed: string): RunTimeline {
   return timelineOf([], { kind: "seed", seed, profile: DEFAULT_PROFILE });
 }
 
-function runDraft(fields: object): Timeline {
+function runDraft(fields: object): RunTimeline {
   const operations = [{ kind: "append", client: 0, atMs: 500, times: 40, everyMs: 100 }];
   const plan = { format: 1, seed: "1", nodes: 3, operations, mishaps: [], healAtMs: 2000 };
   return timelineOf([], { kind: "plan", text: JSON.stringify({ ...plan, ...fields }) });
 }
 
 /** The sentences of the page's list, a line for each. */
-function tell({ explanations }: Timeline): string {
+function tell({ explanations }: RunTimeline): string {
   return explanations.flatMap(({ weight, sentence }) => (weight > 0 ? sentence : [])).join("\n");
 }
 
@@ -50,13 +50,13 @@ async function findDigest(...args: string[]): Promise<string> {
 }
 
 /** The conditions of a node, one after the other. */
-function conditionsOf(timeline: Timeline, place: number): string[] {
+function conditionsOf(timeline: RunTimeline, place: number): string[] {
   const conditions = (timeline.states[place] ?? []).map(({ condition }) => condition);
   return conditions.filter((condition, at) => condition !== conditions[at - 1]);
 }
 
 test("an action changes only what comes after it", () => {
-  const before = (timeline: Timeline) => [
+  const before = (timeline: RunTimeline) => [
     timeline.explanations.filter(({ at }) => at < 5_000_000),
     timeline.transmissions.filter(({ sentAt }) => sentAt < 4_900_000),
   ];
@@ -167,7 +167,8 @@ test.for(["2193isolate0_2413append_4597heal_6000end", "1500crash0_3000start0"])(
       new Engine().run(order),
       timelineOf([], { kind: "plan", text: saved.text }),
     ];
-    const past = ({ states }: Timeline) => states.map((list) => list.filter(({ at }) => at < 6e6));
+    const past = ({ states }: RunTimeline) =>
+      states.map((list) => list.filter(({ at }) => at < 6e6));
     expect(past(repeated)).toEqual(past(shown));
     expect((shown.ending ?? repeated.ending)?.note).toContain(saved.digest);
   },

@@ -2,10 +2,13 @@
 
 import { describe, expect, test } from "vitest";
 import { KafkaRun } from "../../../sim/fuzzers/kafka/kafka-run.ts";
-import { PartitionModel, type SentBatch } from "../../../sim/fuzzers/kafka/partition-model.ts";
-import { SITUATIONS, type Situation } from "../../../sim/fuzzers/kafka/situations.ts";
+import {
+  KafkaPartitionModel,
+  type ProducedBatch,
+} from "../../../sim/fuzzers/kafka/partition-model.ts";
+import { type KafkaSituation, SITUATIONS } from "../../../sim/fuzzers/kafka/situations.ts";
 import { drawPlan, drawSeed } from "../../../sim/plan/swarm.ts";
-import { type Program, ProgramHost } from "../../../sim/programs/program-host.ts";
+import { ProgramHost, type SimProgram } from "../../../sim/programs/program-host.ts";
 import { prepareRun } from "../../../sim/run.ts";
 import { runPlanAsync } from "../../../sim/run-async.ts";
 
@@ -14,12 +17,12 @@ const PLANS = Array.from({ length: 40 }, (_, at) => drawSeed(`${at + 1}`, "fuzze
   .map((plan) => ({ ...plan, fuzzers: [] }));
 
 test("the seeds of the fuzzers pass, and reach every situation", async () => {
-  const reached = new Set<Situation>();
+  const reached = new Set<KafkaSituation>();
   let lossyCrashes = 0;
   for (const plan of PLANS) {
     const [planned] = plan.programs ?? [];
     if (planned?.kind !== "kafka-fuzzer") throw new Error("the plan has another program");
-    const program: Program = (environment) => new KafkaRun(environment, planned, reached).run();
+    const program: SimProgram = (environment) => new KafkaRun(environment, planned, reached).run();
     const host = new ProgramHost(new Map([["fuzzer", program]]));
     const { world, reportOf } = prepareRun(plan, [host], null, null);
     expect(await host.run(world), `seed ${plan.seed}`).toEqual({ kind: "pass" });
@@ -47,8 +50,8 @@ describe("the model", () => {
 
   /** One producer has stored these values of one key at time 0, each in a batch of its own. */
   function stored(values: (string | null)[], tombstoneMs: number | null = TOMBSTONE_MS) {
-    const model = new PartitionModel("topic", 0, tombstoneMs);
-    let last: SentBatch | null = null;
+    const model = new KafkaPartitionModel("topic", 0, tombstoneMs);
+    let last: ProducedBatch | null = null;
     const batches = values.map((value, offset) => {
       last = model.newBatch([{ key: "k", value }], last, 0);
       model.stored(last, offset);
@@ -59,7 +62,7 @@ describe("the model", () => {
 
   test("refuses a batch at two offsets, and two batches at one", () => {
     const { model, batches } = stored(["a", "b"]);
-    expect(() => model.stored(batches[0] as SentBatch, 2)).toThrow("a batch has one offset");
+    expect(() => model.stored(batches[0] as ProducedBatch, 2)).toThrow("a batch has one offset");
     const next = model.newBatch([{ key: "k", value: "c" }], null, 0);
     expect(() => model.stored(next, 1)).toThrow("an offset keeps its record");
   });

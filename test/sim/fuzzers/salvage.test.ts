@@ -1,15 +1,15 @@
 // The salvage fuzzer reaches its situations, and its checker refuses losses that are nearly excused.
 
 import { describe, expect, test } from "vitest";
-import { Audit, type Report } from "../../../sim/fuzzers/salvage/audit.ts";
+import { Audit, type SalvageReport } from "../../../sim/fuzzers/salvage/audit.ts";
 import { planFor } from "../../../sim/fuzzers/salvage/command.ts";
 import { framesIn, type PlacedFrame } from "../../../sim/fuzzers/salvage/damage.ts";
-import { Model, type Partition } from "../../../sim/fuzzers/salvage/model.ts";
+import { Model, type SalvagePartition } from "../../../sim/fuzzers/salvage/model.ts";
 import { checkUndamaged, SalvageRun } from "../../../sim/fuzzers/salvage/salvage-run.ts";
-import { SITUATIONS, type Situation } from "../../../sim/fuzzers/salvage/situations.ts";
+import { type SalvageSituation, SITUATIONS } from "../../../sim/fuzzers/salvage/situations.ts";
 import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
 import { Survivors } from "../../../sim/fuzzers/salvage/survivors.ts";
-import { appendOf, Workload } from "../../../sim/fuzzers/salvage/workload.ts";
+import { appendOf, SalvageWorkload } from "../../../sim/fuzzers/salvage/workload.ts";
 import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
 import type { DiskImage } from "../../../sim/world/disk-view.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
@@ -21,7 +21,7 @@ import { ARCHIVE_MANIFESTS } from "../../../src/core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 
 test("seeds pass, and reach every situation", () => {
-  const reached = new Set<Situation>();
+  const reached = new Set<SalvageSituation>();
   for (let seed = 1; seed <= 40 && reached.size < SITUATIONS.length; seed++) {
     const fuzzer = ["the salvage", (prng: Prng) => new SalvageRun(prng, reached)] as const;
     expect(runSolo(`${seed}`, 400, [fuzzer]), `seed ${seed}`).toBeNull();
@@ -35,7 +35,7 @@ test.each(["a checkpoint", "an earlier marker"])(
     const [prng, model] = [new Prng("markers"), new Model()];
     const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
     const node = new SoleNode(prng, options);
-    const workload = new Workload(prng, node, model, 0);
+    const workload = new SalvageWorkload(prng, node, model, 0);
     for (let left = 10; left > 0; left--) workload.produce();
     const image = node.stop("process");
     const frames = framesIn(image);
@@ -58,8 +58,8 @@ describe("the checker", () => {
     const [prng, model] = [new Prng("checker"), new Model()];
     const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
     const node = new SoleNode(prng, options);
-    const workload = new Workload(prng, node, model, 0);
-    const partition = model.partitions[0] as Partition;
+    const workload = new SalvageWorkload(prng, node, model, 0);
+    const partition = model.partitions[0] as SalvagePartition;
     const indexes = () => [...new Set(partition.records.map(({ index }) => index))];
     while (indexes().length < 5) workload.produce();
     for (let left = 3; left > 0; left--) workload.commit();
@@ -79,7 +79,12 @@ describe("the checker", () => {
       );
       const { id } = partition;
       const gaps = lost.map(({ offset }) => ({ id, offset: offset as Offset, count: 1 }));
-      const report: Report = { gaps: isListed ? gaps : [], hidden: [], notes: [], lastIndex: 0 };
+      const report: SalvageReport = {
+        gaps: isListed ? gaps : [],
+        hidden: [],
+        notes: [],
+        lastIndex: 0,
+      };
       new Audit(node, survivors, report, new Set()).checkRecords(partition, {
         startOffset: 0 as Offset,
         endOffset: endOffset as Offset,
@@ -105,7 +110,7 @@ describe("the checker", () => {
     const prng = new Prng("checker");
     const options = { ...drawOptions(prng), segmentBytesMax: 4096, cleanAfter: millis(60_000) };
     const node = new SoleNode(prng, options);
-    const workload = new Workload(prng, node, new Model(), 0);
+    const workload = new SalvageWorkload(prng, node, new Model(), 0);
     for (let left = 30; left > 0; left--) workload.produce();
     node.wait(millis(20));
     const image = node.stop("process");
@@ -125,7 +130,7 @@ describe("the checker", () => {
     const prng = new Prng("checker");
     const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
     const node = new SoleNode(prng, options);
-    const workload = new Workload(prng, node, new Model(), 0);
+    const workload = new SalvageWorkload(prng, node, new Model(), 0);
     for (let left = 5; left > 0; left--) workload.produce();
     const image = node.stop("process");
     const frames = framesIn(image);
@@ -169,7 +174,7 @@ describe("the checker", () => {
     const prng = new Prng("checker");
     const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
     const node = new SoleNode(prng, options);
-    const workload = new Workload(prng, node, new Model(), 0);
+    const workload = new SalvageWorkload(prng, node, new Model(), 0);
     for (let left = 3; left > 0; left--) workload.produce();
     for (let left = 3; left > 0; left--) workload.commit();
     const before = new Map(
@@ -192,7 +197,7 @@ describe("the checker", () => {
   test("excuses an unknown owner only if every file that names it is lost", () => {
     const prng = new Prng("checker");
     const node = new SoleNode(prng, drawOptions(prng));
-    new Workload(prng, node, new Model(), 0).produce();
+    new SalvageWorkload(prng, node, new Model(), 0).produce();
     const before = node.stop("clean");
     const knowsOwnerWith = (ending: string) => {
       const after = new Map([...before].filter(([name]) => name.endsWith(ending)));

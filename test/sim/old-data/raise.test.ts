@@ -2,7 +2,7 @@
 // The checkers know the old history, so each run also shows that nothing of it is lost.
 
 import { expect, test } from "vitest";
-import type { Answer } from "../../../sim/cluster/requests.ts";
+import type { ShortAnswer } from "../../../sim/cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../../../sim/observe/observer.ts";
 import type { OldClusterName } from "../../../sim/plan/old-clusters.ts";
 import { type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
@@ -57,7 +57,7 @@ class Raise implements Observer {
       this.#note(node, node.raft?.role === "leader" ? "a leader archives" : "a follower archives");
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     if (answer.kind === "fault") this.#note(node, answer.fault.code);
   }
 
@@ -185,7 +185,7 @@ test.each(["0.1b", "0.1c-level-1"] as const)("followers of %s archive before the
 test("a member that was removed below level 2 is added again only with an empty directory", async () => {
   const plan = { ...startFrom("0.1b", ["n0", "n1", "n2", "n3"]), nodes: 4, founders: 3 };
   const refusals: string[] = [];
-  const answered = (_: Computer, answer: Answer) => {
+  const answered = (_: Computer, answer: ShortAnswer) => {
     if (answer.kind === "fault" && answer.fault.code === "change-refused")
       refusals.push(answer.fault.what);
   };

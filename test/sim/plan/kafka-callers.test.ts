@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { RULES } from "../../../sim/checks/kafka/kafka-responses.ts";
 import { decodePlan, planOf } from "../../../sim/plan/plan.ts";
 import type { KafkaSocket } from "../../../sim/programs/kafka/kafka-socket.ts";
-import { type Program, ProgramHost, sleep } from "../../../sim/programs/program-host.ts";
+import { ProgramHost, type SimProgram, sleep } from "../../../sim/programs/program-host.ts";
 import { runPlanAsync } from "../../../sim/run-async.ts";
 import { WALL_AT_START_MS } from "../../../sim/world/sim-clock.ts";
 import { World } from "../../../sim/world.ts";
@@ -93,7 +93,7 @@ interface Story {
 /** The error codes with which a leader answers that does not know yet of its successor. */
 async function errorsOfDeposed({ fault, before, meanwhile, ask }: Story): Promise<number[]> {
   let response: unknown = null;
-  const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
+  const program: SimProgram = async ({ context, stage, dialKafka, whenElected }) => {
     const leaders: string[] = [];
     whenElected(({ address }) => leaders.push(address));
     const dial = (nth: number) => dialKafka(leaders.at(nth) ?? "") as KafkaSocket;
@@ -169,7 +169,7 @@ test("a new leader neither uses a deleted topic for a transaction's offset, nor 
   trySeeds("1", async (seed) => {
     let stored: number | undefined;
     let trimmed: unknown;
-    const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
+    const program: SimProgram = async ({ context, stage, dialKafka, whenElected }) => {
       const elected = () =>
         new Promise<string>((resolve) => whenElected(({ address }) => resolve(address)));
       const dial = (address: string) => dialKafka(address) as KafkaSocket;

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { describeRows, rowsOf } from "../../../sim/commands/row-shares.ts";
 import { describePlan } from "../../../sim/observe/report.ts";
 import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../../sim/plan/plan.ts";
-import { PROFILES, type Profile } from "../../../sim/plan/profiles.ts";
+import { type FaultProfile, PROFILES } from "../../../sim/plan/profiles.ts";
 import { FAULTS } from "../../../sim/plan/rows/faults.ts";
 import { LIBRARY } from "../../../sim/plan/rows/library.ts";
 import { WORKLOADS } from "../../../sim/plan/rows/workloads.ts";
@@ -16,7 +16,7 @@ import { runPlan } from "../../../sim/run.ts";
 import { shrink } from "../../../sim/shrink/shrink.ts";
 import { reserveBytesOf } from "../../../src/core/node/replica/reserve.ts";
 
-function plansOf(profile: Profile, count: number, draw = drawSeed): Plan[] {
+function plansOf(profile: FaultProfile, count: number, draw = drawSeed): Plan[] {
   return Array.from({ length: count }, (_, seed) => draw(`${seed}`, profile));
 }
 

@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 
 import { planOf } from "../../../sim/plan/plan.ts";
-import type { Profile } from "../../../sim/plan/profiles.ts";
+import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import { drawPlan } from "../../../sim/plan/swarm.ts";
 import { runPlan } from "../../../sim/run.ts";
 import { SimFile } from "../../../sim/world/sim-file.ts";
@@ -143,7 +143,7 @@ test.each(["all", "next-change"] as const)(
 );
 
 test("every profile except calm has disks that fail", () => {
-  const kindsOf = (profile: Profile) => {
+  const kindsOf = (profile: FaultProfile) => {
     const plans = SEEDS.map((seed) => drawPlan(seed, profile));
     return plans.map(({ mishaps }) => mishaps.filter(({ kind }) => kind === "disk-error").length);
   };

@@ -5,7 +5,7 @@
 
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../../sim/checks/disk/scanned-store.ts";
-import type { Answer, ClientRequest } from "../../../sim/cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../../sim/cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../../sim/run.ts";
@@ -159,7 +159,7 @@ class Rot implements Observer {
     this.rottedAt ||= this.#stage?.now ?? 0;
   }
 
-  answered(_: Computer, answer: Answer): void {
+  answered(_: Computer, answer: ShortAnswer): void {
     if (answer.kind === "fault" && answer.fault.code === "damaged") this.damagedReads++;
   }
 
@@ -207,7 +207,7 @@ class Appending implements Observer {
     this.#stage = stage;
   }
 
-  answered(_: Computer, answer: Answer): void {
+  answered(_: Computer, answer: ShortAnswer): void {
     if (answer.kind === "appended" && this.#stage !== null) this.acked.push(this.#stage.now);
     if (answer.kind === "fault" && answer.fault.code === "disk-full") this.diskFull++;
   }
@@ -281,7 +281,7 @@ class Trimmer implements Observer {
     const startOffset = Math.max(0, endOffset - 40) as Offset;
     const draft = controlDraft({ kind: "trim", startOffset }, 0 as WallMs);
     const requestId = (1_000_000 + this.#asked++) as RequestId;
-    const request: ClientRequest = { kind: "append", requestId, draft, expectedEndOffset: null };
+    const request: ShortRequest = { kind: "append", requestId, draft, expectedEndOffset: null };
     host.offer(request);
   }
 }

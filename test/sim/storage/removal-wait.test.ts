@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { readPlan } from "../../../sim/commands/command-line.ts";
-import type { Request } from "../../../sim/plan/script.ts";
+import type { ScriptedRequest } from "../../../sim/plan/script.ts";
 import { runPlanAsync } from "../../../sim/run-async.ts";
 import { runScript, type ScriptTools } from "../../../sim/scripts/run-script.ts";
 
@@ -14,11 +14,11 @@ const REST_MS = 4000;
 /** The values of `fill`. */
 const FILLED_BYTES = 40 * 1000;
 
-const fill = (topic: number): Request => {
+const fill = (topic: number): ScriptedRequest => {
   return { kind: "topic-append", topic, partition: 0, times: 40, bytes: 1000 };
 };
-const backUp = (node: number): Request => ({ kind: "backup", node, scheduled: true });
-const waitFor = (ms: number): Request => {
+const backUp = (node: number): ScriptedRequest => ({ kind: "backup", node, scheduled: true });
+const waitFor = (ms: number): ScriptedRequest => {
   return { kind: "change-settings", changes: { "removal-wait-ms": ms } };
 };
 

@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import type { Computer, Observer } from "../../../sim/observe/observer.ts";
-import type { Moment } from "../../../sim/plan/plan.ts";
+import type { CrashMoment } from "../../../sim/plan/plan.ts";
 import { type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
 import { runPlan } from "../../../sim/run.ts";
 import type { CrashPoint } from "../../../src/core/ports/crash-points.ts";
@@ -19,7 +19,7 @@ class Struck implements Observer {
   #turn: string[] = [];
   #down = false;
 
-  momentStruck(node: Computer, _moment: Moment): void {
+  momentStruck(node: Computer, _moment: CrashMoment): void {
     this.node = node;
     this.term = node.host?.raft()?.term ?? 0;
     this.done = [...this.#turn];

@@ -8,11 +8,11 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { Command, InvalidArgumentError, Option } from "commander";
 import {
+  BadArgument,
   parseCount,
   parseWhole,
   printLine,
   runCommand,
-  UsageError,
 } from "../../../sim/commands/command-line.ts";
 import { repositoryRoot } from "../mutants/mutant.ts";
 import { findMutant } from "./mutants.ts";
@@ -61,10 +61,10 @@ function checkOptions(options: Options): void {
   try {
     scheduleOf(options);
   } catch (error) {
-    throw new UsageError((error as Error).message);
+    throw new BadArgument((error as Error).message);
   }
   if (options.mutant !== undefined && findMutant(options.mutant) === undefined) {
-    throw new UsageError(`there is no mutant "${options.mutant}"`);
+    throw new BadArgument(`there is no mutant "${options.mutant}"`);
   }
 }
 

@@ -5,10 +5,10 @@ import { readFileSync } from "node:fs";
 import path from "node:path";
 import { Command, Option } from "commander";
 import {
+  BadArgument,
   parseCount,
   printLine,
   runCommand,
-  UsageError,
 } from "../../../sim/commands/command-line.ts";
 import { JUDGEMENTS_FILE, readJudgements } from "./mechanical/judgements.ts";
 import { describeRow, isSettled, makeRow, summarizeRows } from "./mechanical/report.ts";
@@ -38,11 +38,11 @@ async function main(given: Options): Promise<number> {
   const choice = { seed: "", count: Infinity, folder };
   const { mutants } = await drawSample(path.join(root, "dist/src/core"), choice);
   if (folder === "" || mutants.length === 0)
-    throw new UsageError(`--folder ${given.folder}: no mutants; try raft or raft/leader`);
+    throw new BadArgument(`--folder ${given.folder}: no mutants; try raft or raft/leader`);
   const stages = listStages(root, options);
   const chosen = stages.filter(({ name }) => options.stages.includes(name));
   if (options.mutant !== undefined) return await replay(mutants, chosen, options);
-  if (options.in !== undefined) throw new UsageError("--in needs --mutant");
+  if (options.in !== undefined) throw new BadArgument("--in needs --mutant");
 
   const results = new Results(path.join(root, RESULTS_FILE));
   const alarms = await runStages(mutants, chosen, results, options.jobs);
@@ -91,7 +91,7 @@ async function replay(
 ): Promise<number> {
   const found = mutants.find(({ key }) => key === options.mutant);
   if (found === undefined)
-    throw new UsageError(
+    throw new BadArgument(
       `--mutant ${options.mutant}: no such mutant; its function may have changed`,
     );
   const mutant = { ...found, id: 0 };
@@ -114,7 +114,7 @@ async function replay(
     );
     return 0;
   }
-  if (unitCount === 0) throw new UsageError(`--in ${options.in}: no such seed or test file`);
+  if (unitCount === 0) throw new BadArgument(`--in ${options.in}: no such seed or test file`);
   printLine("it survives");
   return 1;
 }

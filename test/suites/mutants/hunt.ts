@@ -2,8 +2,8 @@
 // runs once with all of them switched on, and only a failure is traced to single bugs, by halving.
 // A bug counts as killed if the seed fails with that bug alone and passes without it.
 
-import { type Print, UsageError } from "../../../sim/commands/command-line.ts";
-import type { Profile } from "../../../sim/plan/profiles.ts";
+import { BadArgument, type Print } from "../../../sim/commands/command-line.ts";
+import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import { ProgressBar } from "../../../src/terminal/terminal.ts";
 import { buildSwitched } from "./build.ts";
 import { type Edit, isStale } from "./mutant.ts";
@@ -32,7 +32,7 @@ export interface HuntResult {
 export async function hunt(
   edits: readonly Edit[],
   attempts: readonly Attempt[],
-  profile: Profile,
+  profile: FaultProfile,
   print: Print,
 ): Promise<HuntResult> {
   const progress = new ProgressBar("seeds", attempts.length);
@@ -91,6 +91,6 @@ export function sweep(edits: readonly Edit[], from: number, count: number): Atte
 /** The bugs that `--only` names, or all. */
 export function select<E extends Edit>(edits: readonly E[], only?: readonly string[]): E[] {
   const unknown = only?.find((name) => edits.every((edit) => edit.name !== name));
-  if (unknown !== undefined) throw new UsageError(`--only ${unknown}: there is no such bug`);
+  if (unknown !== undefined) throw new BadArgument(`--only ${unknown}: there is no such bug`);
   return edits.filter(({ name }) => only?.includes(name) ?? true);
 }

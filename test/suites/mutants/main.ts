@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { Command } from "commander";
 import { parseCount, printLine, runCommand } from "../../../sim/commands/command-line.ts";
 import { rowsOf } from "../../../sim/commands/row-shares.ts";
-import { DEFAULT_PROFILE, type Profile } from "../../../sim/plan/profiles.ts";
+import { DEFAULT_PROFILE, type FaultProfile } from "../../../sim/plan/profiles.ts";
 import { drawSeed } from "../../../sim/plan/swarm.ts";
 import { AIMED_SEEDS, CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
 import { testedGuarantees } from "./guarantees.ts";
@@ -62,7 +62,7 @@ function scenarioAttempts(canaries: readonly Mutant[]): Attempt[] {
   return attempts;
 }
 
-function rowAttempts(canaries: readonly Mutant[], profile: Profile): Attempt[] {
+function rowAttempts(canaries: readonly Mutant[], profile: FaultProfile): Attempt[] {
   const attempts: Attempt[] = [];
   for (const [row, names] of namesBy(canaries, "row")) {
     let left = AIMED_SEEDS;

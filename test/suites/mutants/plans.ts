@@ -1,9 +1,9 @@
 // The plans on which mutants are tried.
 
 import { readFileSync } from "node:fs";
-import { SCENE_NAMES, type Scene } from "../../../sim/mirror/mirror-plan.ts";
+import { type MirrorScene, SCENE_NAMES } from "../../../sim/mirror/mirror-plan.ts";
 import { decodePlan, FUZZER_NAMES, type Plan, planOf } from "../../../sim/plan/plan.ts";
-import type { Profile } from "../../../sim/plan/profiles.ts";
+import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import { drawSeed } from "../../../sim/plan/swarm.ts";
 
 const NO_WORK = { format: 1, nodes: 1, healAtMs: 600, operations: [], mishaps: [] };
@@ -12,7 +12,7 @@ const NO_WORK = { format: 1, nodes: 1, healAtMs: 600, operations: [], mishaps: [
  * `seed` may be the path of a plan file, or the row of a fuzzer, which then runs alone. With `#2` after
  * either, the plan gets its second seed.
  */
-export function planFor(seed: string, profile: Profile): Plan {
+export function planFor(seed: string, profile: FaultProfile): Plan {
   const [file = "", nth] = seed.split("#");
   const fuzzer = FUZZER_NAMES.find((name) => file === `fuzz-${name}`);
   if (fuzzer !== undefined) return planOf({ ...NO_WORK, seed: nth ?? "1", fuzzers: [fuzzer] });
@@ -22,7 +22,7 @@ export function planFor(seed: string, profile: Profile): Plan {
 }
 
 /** For a seed such as `mirror-trim-race#2`: the seed of the mirror's plan, and its only scene. */
-export function findMirrorSeed(seed: string): [string, Scene] | null {
+export function findMirrorSeed(seed: string): [string, MirrorScene] | null {
   const [name, nth = "1"] = seed.split("#");
   const scene = SCENE_NAMES.find((each) => name === `mirror-${each}`);
   return scene === undefined ? null : [nth, scene];

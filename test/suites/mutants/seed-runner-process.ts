@@ -5,7 +5,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import path from "node:path";
 
 import { ENGINE_OPTIONS } from "../../../sim/commands/seed-pool.ts";
-import type { Profile } from "../../../sim/plan/profiles.ts";
+import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import type { Build } from "./build.ts";
 import type { Kill, Reply, Request } from "./seed-runner.ts";
 
@@ -14,10 +14,10 @@ const TIMEOUT_MS = 300_000;
 
 export class SeedRunnerProcess {
   readonly #build: Build;
-  readonly #profile: Profile;
+  readonly #profile: FaultProfile;
   #child: ChildProcess | null = null;
 
-  constructor(build: Build, profile: Profile) {
+  constructor(build: Build, profile: FaultProfile) {
     this.#build = build;
     this.#profile = profile;
   }

@@ -1,12 +1,12 @@
 // The program of the process that runs seeds on an edited build (seed-runner-process.ts).
 
-import type { Profile } from "../../../sim/plan/profiles.ts";
+import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import type { VerdictName } from "../../../sim/run.ts";
 
 export interface Request {
   /** Or the path of a plan file. With `#2` after it, the plan runs under its second seed. */
   readonly seed: string;
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
   /** The edits to switch on, in a build with switches (switches.ts). */
   readonly on: readonly string[];
 }

@@ -5,10 +5,10 @@ import { randomInt } from "node:crypto";
 import path from "node:path";
 import { Command } from "commander";
 import {
+  BadArgument,
   parseCount,
   printLine,
   runCommand,
-  UsageError,
 } from "../../../sim/commands/command-line.ts";
 import { DEFAULT_PROFILE } from "../../../sim/plan/profiles.ts";
 import { SwitchedBuild } from "./mechanical/runner.ts";
@@ -36,7 +36,9 @@ async function measure(options: Options): Promise<number> {
   printLine(`drawing the sample ${seed}`);
   const sample = await drawSample(path.join(root, "dist/src/core"), { seed, count, folder });
   if (sample.mutants.length === 0)
-    throw new UsageError(`--folder ${options.folder}: no mutants; try raft, log or node/retention`);
+    throw new BadArgument(
+      `--folder ${options.folder}: no mutants; try raft, log or node/retention`,
+    );
   using build = new SwitchedBuild(root, sample.mutants, jobs);
   const search = new Search(sample.mutants, build.runs, { progress: printLine });
   const fuzzerSeeds = Math.ceil(options.seeds / SEEDS_PER_FUZZER_SEED);

@@ -3,12 +3,12 @@
 
 import * as fc from "fast-check";
 import { describe } from "vitest";
-import type { Target } from "../../../sim/plan/plan.ts";
+import type { FaultTarget } from "../../../sim/plan/plan.ts";
 import { beginsAtMs, checkProperty, type FaultDraft, planWith, side } from "./plan-property.ts";
 
 function cut(nodes: number): fc.Arbitrary<FaultDraft> {
   const span = { atMs: beginsAtMs, forMs: fc.integer({ min: 50, max: 1500 }) };
-  const someOrLeader = fc.oneof(side(nodes), fc.constant<Target[]>(["leader"]));
+  const someOrLeader = fc.oneof(side(nodes), fc.constant<FaultTarget[]>(["leader"]));
   return fc.oneof(
     fc.record({ kind: fc.constant("partition" as const), side: someOrLeader, ...span }),
     fc.record({

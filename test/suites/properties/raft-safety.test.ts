@@ -3,7 +3,13 @@
 // every request is answered and all logs are equal.
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { addUp, play, type Seen, type Setting, storyOf } from "../../../sim/fuzzers/raft/plans.ts";
+import {
+  addUp,
+  play,
+  type RaftRunCounts,
+  type RaftSetting,
+  storyOf,
+} from "../../../sim/fuzzers/raft/plans.ts";
 import { cases } from "../../effort.ts";
 
 const plans = fc.array(fc.noBias(fc.nat(0x7fff_ffff)), {
@@ -13,8 +19,8 @@ const plans = fc.array(fc.noBias(fc.nat(0x7fff_ffff)), {
 });
 
 /** Runs `numRuns` plans. A failing one is reported, but not shrunk, which would take too long. */
-async function playMany(setting: Setting, seed: number, runs: number): Promise<Seen> {
-  const all: Seen[] = [];
+async function playMany(setting: RaftSetting, seed: number, runs: number): Promise<RaftRunCounts> {
+  const all: RaftRunCounts[] = [];
   const numRuns = cases(runs);
   const property = fc.property(plans, (moves) => {
     all.push(play(setting, moves));

@@ -20,7 +20,7 @@ import { at, draftOf, id, logOf, memberOf, optionsOf, term } from "../samples.ts
 import { KnownLog } from "./known-log.ts";
 import type { PeerModel } from "./peer-model.ts";
 import { StallModel } from "./stall-model.ts";
-import { type Setting, TermModel } from "./term-model.ts";
+import { TermModel, type TermSetting } from "./term-model.ts";
 
 /** After a stall, a server lets so many timeouts pass before it stands. */
 const DEFERRED_TIMEOUTS = 2;
@@ -29,7 +29,7 @@ export class FlowRun {
   readonly #prng: Prng;
   /** All times are multiples of it, so that events often fall on the limit of a rule. */
   readonly #tick: number;
-  readonly #setting: Setting;
+  readonly #setting: TermSetting;
   readonly #raft: Raft;
   readonly #log = new HostLog(membershipOf(["a", "b", "c"].map(memberOf), [memberOf("d")]));
   #model: TermModel;

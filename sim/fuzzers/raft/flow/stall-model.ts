@@ -8,7 +8,7 @@ import type { PeerModel } from "./peer-model.ts";
 const TIMEOUTS = 8;
 const QUIET = millis(600_000);
 
-export interface Standing {
+export interface StallStanding {
   /** The other voters. */
   readonly voters: readonly PeerModel[];
   readonly own: Pick<RaftStatus, "durableIndex"> & { readonly isFull: boolean };
@@ -37,7 +37,7 @@ export class StallModel {
     this.#doublings++;
   }
 
-  isStuck(now: number, { voters, own, nextCommit }: Standing): boolean {
+  isStuck(now: number, { voters, own, nextCommit }: StallStanding): boolean {
     const log = this.#log;
     const waitsForRoom =
       (own.isFull && own.durableIndex < nextCommit) ||

@@ -19,7 +19,7 @@ import type { StallModel } from "./stall-model.ts";
 /** A peer without readers learns of a commit so many times later. */
 const NO_READERS_DELAY_FACTOR = 25;
 
-export interface Setting {
+export interface TermSetting {
   readonly options: RaftOptions;
   readonly log: KnownLog;
   readonly stalls: StallModel;
@@ -33,7 +33,7 @@ export class TermModel {
   /** The entries that the leader must append for peers with a loss. */
   noops = 0;
   transfer: { readonly to: MemberId; readonly since: number; toldIn: number } | null = null;
-  readonly #setting: Setting;
+  readonly #setting: TermSetting;
   readonly #term: number;
   readonly #voters: readonly PeerModel[];
   readonly #reads: LeaderReadModel;
@@ -48,7 +48,7 @@ export class TermModel {
   #dropped: number;
 
   /** The log does not have the term's first entry yet. */
-  constructor(setting: Setting, { term, membership, dropped }: RaftStatus, now: number) {
+  constructor(setting: TermSetting, { term, membership, dropped }: RaftStatus, now: number) {
     const { options, log, stalls } = setting;
     const others = membership.members.filter(({ id }) => id !== options.self);
     this.peers = others.map(({ id }) => new PeerModel(id, options, log, now));

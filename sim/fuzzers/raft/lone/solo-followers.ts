@@ -5,11 +5,11 @@ import type { LogIndex, MemberId, Term } from "../../../../src/core/base/ids.ts"
 import type { RaftMessage, Send } from "../../../../src/core/raft/protocol.ts";
 
 /** A follower with a hung disk answers heartbeats. One with a full disk answers entries, too. */
-export type Condition = "well" | "silent" | "full" | "hung";
+export type FollowerCondition = "well" | "silent" | "full" | "hung";
 
 export class SoloFollower {
   readonly id: MemberId;
-  condition: Condition = "well";
+  condition: FollowerCondition = "well";
   isUnread = false;
   #arrived = 0 as LogIndex;
   #durable = 0 as LogIndex;

@@ -3,8 +3,8 @@
 
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import type { Environment } from "../../../programs/program-host.ts";
-import { type ChannelParts, Connection } from "../../../programs/sim-channel.ts";
+import type { ProgramEnvironment } from "../../../programs/program-host.ts";
+import { type ChannelParts, SimConnection } from "../../../programs/sim-channel.ts";
 import { CURRENT } from "../process.ts";
 
 /** Options for `new Kafka`. */
@@ -21,7 +21,7 @@ export interface KafkaOptions {
 const WARN = 2;
 
 export function kafkaOptionsOf(
-  { context, partsFor }: Environment,
+  { context, partsFor }: ProgramEnvironment,
   warned: (text: string) => void,
 ): KafkaOptions {
   return {
@@ -56,8 +56,8 @@ function dial(parts: ChannelParts, onConnect: () => void): EventEmitter {
   };
   const toClient = (task: () => void) => wire?.send("client", () => isOpen && task());
   const service = parts.findService();
-  const wire: Connection | null =
-    service && new Connection(service, parts, () => fail("ECONNRESET"));
+  const wire: SimConnection | null =
+    service && new SimConnection(service, parts, () => fail("ECONNRESET"));
   const broker = service?.broker.accept(
     { host: "client", port: 0, subject: "root" },
     {

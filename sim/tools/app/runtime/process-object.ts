@@ -5,14 +5,14 @@ import { EventEmitter } from "node:events";
 import { runInThisContext } from "node:vm";
 
 import type { EventLoop } from "../../../programs/event-loop.ts";
-import { CURRENT, type Process } from "../process.ts";
+import { type AppProcess, CURRENT } from "../process.ts";
 
 export interface ProcessEvents {
-  warned(process: Process | undefined, warning: Error & { code?: string }): void;
-  rejected(process: Process | undefined, reason: unknown): void;
+  warned(process: AppProcess | undefined, warning: Error & { code?: string }): void;
+  rejected(process: AppProcess | undefined, reason: unknown): void;
   /** Returns whether anybody listens. */
-  signals(from: Process | undefined, name: string, args: readonly unknown[]): boolean;
-  exits(process: Process | undefined, code: number): void;
+  signals(from: AppProcess | undefined, name: string, args: readonly unknown[]): boolean;
+  exits(process: AppProcess | undefined, code: number): void;
 }
 
 /** Jest gives its tests a copy of `process`, on which Node.js emits nothing. */

@@ -8,7 +8,7 @@ import { createHook } from "node:async_hooks";
 import { getHeapStatistics } from "node:v8";
 import { threadId, Worker } from "node:worker_threads";
 import type { EventLoop } from "../../../programs/event-loop.ts";
-import { CURRENT, type Process } from "../process.ts";
+import { type AppProcess, CURRENT } from "../process.ts";
 import { userFrames } from "./call-site.ts";
 import { SPIN_THREAD, type SpinOrder } from "./spin-thread.ts";
 
@@ -51,7 +51,7 @@ export function watchSpins(
   loop: EventLoop,
   order: SpinOrder,
   now: () => number,
-  spins: (process: Process, frames: readonly string[]) => void,
+  spins: (process: AppProcess, frames: readonly string[]) => void,
 ): () => void {
   /** Both count promises since time last passed; the second only those after the limit. */
   let [promises, late] = [0, 0];

@@ -3,7 +3,7 @@
 
 import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import { type AppFault, isTimer, POINTS } from "../app-plan.ts";
-import type { Outcome } from "../app-run.ts";
+import type { AppOutcome } from "../app-run.ts";
 import type { Visit } from "../visits.ts";
 
 /** What a search has covered of one process, or of several equal ones. */
@@ -20,7 +20,7 @@ export interface ProcessCoverage {
 }
 
 /** One kind of fault at one distinct point. */
-export interface Goal {
+export interface CoverageGoal {
   readonly role: string;
   /** In words. */
   readonly point: string;
@@ -29,13 +29,13 @@ export interface Goal {
 
 const MISSED_SHOWN = 3;
 
-export const keyOf = ({ role, point, kind }: Goal): string => `${role}\n${point}\n${kind}`;
+export const keyOf = ({ role, point, kind }: CoverageGoal): string => `${role}\n${point}\n${kind}`;
 
 export class Coverage {
   /** By the name of the process. A role is named after its first process. */
   readonly #roles = new Map<string, string>([["main", "main"]]);
   readonly #rolesBySource = new Map<string, string>();
-  readonly #due = new Map<string, Goal>();
+  readonly #due = new Map<string, CoverageGoal>();
   readonly #struck = new Set<string>();
   /** The roles that a fault has met at their work. Even an idle consumer has handovers. */
   readonly #met = new Set<string>();
@@ -43,7 +43,7 @@ export class Coverage {
   hasMetAny = false;
 
   /** Call it with every run that has passed. */
-  add({ services, visits }: Outcome): void {
+  add({ services, visits }: AppOutcome): void {
     for (const { name, source } of services) {
       const key = `${name.replace(/\d+/g, "")}\n${source}`;
       if (!this.#rolesBySource.has(key)) this.#rolesBySource.set(key, name);
@@ -63,14 +63,14 @@ export class Coverage {
   }
 
   /** False if it was due already. */
-  markDue({ role, point, kind }: Goal): boolean {
+  markDue({ role, point, kind }: CoverageGoal): boolean {
     const goal = { role, point, kind };
     if (this.#due.has(keyOf(goal))) return false;
     this.#due.set(keyOf(goal), goal);
     return true;
   }
 
-  markStruck(goal: Goal): void {
+  markStruck(goal: CoverageGoal): void {
     this.#struck.add(keyOf(goal));
   }
 

@@ -16,7 +16,7 @@ import {
   emptyPlanOf,
   regressionPlanOf,
 } from "../app-plan.ts";
-import { type Outcome, runApp } from "../app-run.ts";
+import { type AppOutcome, runApp } from "../app-run.ts";
 import type { App } from "../app-tools.ts";
 import { LATE_WORK, LateWork, ONLY_SPAWNED } from "../late-work.ts";
 import { warnOfBlindness } from "../proof.ts";
@@ -188,14 +188,14 @@ class Search {
     };
   }
 
-  async #check(plan: AppPlan): Promise<Outcome> {
+  async #check(plan: AppPlan): Promise<AppOutcome> {
     const outcome = await this.#run(plan);
     if (outcome.failure !== null) await this.#fail(outcome);
     this.#count(outcome);
     return outcome;
   }
 
-  async #run(plan: AppPlan): Promise<Outcome> {
+  async #run(plan: AppPlan): Promise<AppOutcome> {
     // No timer fires during a run, so the runner's timeout gets its turn here.
     await setImmediate();
     const stop = [this.#options.signal, this.#test.signal].find((signal) => signal?.aborted);
@@ -212,7 +212,7 @@ class Search {
     return runApp(plan, this.#app, this.#settings);
   }
 
-  #count(outcome: Outcome): void {
+  #count(outcome: AppOutcome): void {
     this.#coverage.add(outcome);
     this.#lateWork.add(outcome);
     this.#counts.runs++;
@@ -224,7 +224,7 @@ class Search {
     warnOfBlindness(outcome);
   }
 
-  async #fail(failed: Outcome): Promise<void> {
+  async #fail(failed: AppOutcome): Promise<void> {
     const plan = regressionPlanOf(failed.plan);
     const { signal, leftMs } = this.#test;
     const isLate = (): boolean => signal !== undefined && this.#elapsedMs > SHRINK_SHARE * leftMs;

@@ -1,13 +1,13 @@
 // Makes the plan of a failed run smaller, so that its story has only the faults that matter.
 
 import { type AppFault, SHORT_DURATIONS_MS } from "../app-plan.ts";
-import type { Outcome } from "../app-run.ts";
+import type { AppOutcome } from "../app-run.ts";
 
 /** Drops and shortens faults while the run fails in the same way. `run` returns null once the time is up. */
 export async function shrink(
-  failed: Outcome,
-  run: (faults: readonly AppFault[]) => Promise<Outcome | null>,
-): Promise<Outcome> {
+  failed: AppOutcome,
+  run: (faults: readonly AppFault[]) => Promise<AppOutcome | null>,
+): Promise<AppOutcome> {
   // Each run that spins takes seconds.
   if (failed.failure?.code === "never-ends" && failed.failure.spins === true) return failed;
   let best = failed;
@@ -40,7 +40,7 @@ export async function shrink(
 }
 
 /** Without some fault, a script may wait in vain for another state. That is not the same failure. */
-function kindOf({ failure, report }: Outcome): string {
+function kindOf({ failure, report }: AppOutcome): string {
   if (failure?.code === "never-reached") return `${failure.code} ${failure.cause.what}`;
   return `${failure?.code} ${report.violation?.property ?? Object(failure?.cause).name}`;
 }

@@ -11,18 +11,18 @@ import {
   strikesCluster,
   sweptDurationOf,
 } from "../app-plan.ts";
-import type { Outcome } from "../app-run.ts";
+import type { AppOutcome } from "../app-run.ts";
 import { AIM_MS } from "../strikes.ts";
 import { canStrike, isCounted, type SweptFault, type Visit } from "../visits.ts";
-import { type Coverage, type Goal, keyOf, pointsOf } from "./coverage.ts";
+import { type Coverage, type CoverageGoal, keyOf, pointsOf } from "./coverage.ts";
 
-type Recording = Pick<Outcome, "plan" | "visits">;
+type Recording = Pick<AppOutcome, "plan" | "visits">;
 
 /** Yields plans, and must be given the outcome of each. */
-export type Plans<Result = void> = Generator<AppPlan, Result, Outcome>;
+export type Plans<Result = void> = Generator<AppPlan, Result, AppOutcome>;
 
 /** A goal, with the visits of its point in one recording. */
-interface Aim extends Goal {
+interface Aim extends CoverageGoal {
   readonly recording: Recording;
   readonly visits: [Visit, ...Visit[]];
 }

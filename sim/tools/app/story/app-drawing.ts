@@ -4,13 +4,13 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import type { Instant, RequestId } from "../../../../src/core/base/ids.ts";
-import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../../cluster/requests.ts";
 import { drawingOf } from "../../../observe/drawing.ts";
 import { DrawingRecorder } from "../../../observe/drawing-recorder.ts";
 import type { Computer, Stage } from "../../../observe/observer.ts";
 import { START_MS } from "../app-plan.ts";
-import type { Outcome } from "../app-run.ts";
-import type { Phase } from "../process.ts";
+import type { AppOutcome } from "../app-run.ts";
+import type { ProcessPhase } from "../process.ts";
 import { laneOf } from "./process-lane.ts";
 
 const shifted = (at: Instant): Instant => Math.max(0, at - START_MS * 1000) as Instant;
@@ -27,17 +27,17 @@ export class AppDrawing extends DrawingRecorder {
     );
   }
 
-  offered(_: Computer, request: ClientRequest): void {
+  offered(_: Computer, request: ShortRequest): void {
     if (request.kind === "append") this.#appends.add(request.requestId);
   }
 
-  answered(_: Computer, answer: Answer): void {
+  answered(_: Computer, answer: ShortAnswer): void {
     if (!this.#appends.delete(answer.requestId)) return;
     if (answer.kind !== "fault") this.appendEnded("ok");
     else this.appendEnded(answer.fault.code === "outcome-unknown" ? "unknown" : "fail");
   }
 
-  write(file: string, { plan, failure, report, phases, visits, endMs }: Outcome): void {
+  write(file: string, { plan, failure, report, phases, visits, endMs }: AppOutcome): void {
     const name = `seed ${plan.seed}`;
     const title = failure === null ? `PASS ${name}` : `FAIL ${name}: ${failure.code}`;
     for (const { incidents } of this.tracks)
@@ -58,7 +58,7 @@ export class AppDrawing extends DrawingRecorder {
   }
 
   /** Adds a phase to the row of faults, if a fault has begun or ended it. */
-  #markFault(process: string, { kind, what, fromMs, toMs = 0, crash }: Phase): void {
+  #markFault(process: string, { kind, what, fromMs, toMs = 0, crash }: ProcessPhase): void {
     const mark = (ms: number, text: string): void =>
       void this.mishaps.push({ at: (ms * 1000) as Instant, fault: `${process} ${text}` });
     if (crash !== undefined) mark(toMs, crash);

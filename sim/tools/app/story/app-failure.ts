@@ -3,7 +3,7 @@
 import { inspect } from "node:util";
 import { type AppOptions, replayCallOf } from "../app-options.ts";
 import { type AppPlan, isTimer, regressionPlanOf } from "../app-plan.ts";
-import type { Outcome } from "../app-run.ts";
+import type { AppOutcome } from "../app-run.ts";
 
 /** Of a long story, the message has this many lines from each end, and the faults in between. */
 const END_LINES = 60;
@@ -56,7 +56,7 @@ export class AppFailure extends Error {
 
 /** `options` are those that the user gave to the run. */
 export function failureOf(
-  { plan: given, story, visits }: Outcome,
+  { plan: given, story, visits }: AppOutcome,
   { code, cause }: Pick<AppFailure, "code" | "cause">,
   options: AppOptions,
   run?: number,

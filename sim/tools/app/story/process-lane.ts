@@ -2,10 +2,10 @@
 // has reached. Tooltips explain the shapes.
 
 import type { Instant } from "../../../../src/core/base/ids.ts";
-import { box, incidentOf, type Lane } from "../../../observe/drawing.ts";
+import { box, type DrawnLane, incidentOf } from "../../../observe/drawing.ts";
 import { COLOURS, END, text, withTooltip } from "../../../observe/svg.ts";
 import { POINTS } from "../app-plan.ts";
-import type { Phase } from "../process.ts";
+import type { ProcessPhase } from "../process.ts";
 import type { Visit } from "../visits.ts";
 
 const [, , RED = "", GREEN = ""] = COLOURS;
@@ -15,18 +15,23 @@ const LETTER_WIDTH = 5.5;
 const MARGIN_LETTERS = 9;
 
 /** Later kinds are drawn over earlier ones. */
-const BARS: Readonly<Record<Phase["kind"], readonly [top: number, height: number, fill: string]>> =
-  {
-    life: [0, 18, "#ecdcf0"],
-    owner: [0, 18, "#dcc0e4"],
-    frozen: [0, 18, "#c4c4c4"],
-    cut: [21, 3, RED],
-    stalled: [21, 3, RED],
-  };
+const BARS: Readonly<
+  Record<ProcessPhase["kind"], readonly [top: number, height: number, fill: string]>
+> = {
+  life: [0, 18, "#ecdcf0"],
+  owner: [0, 18, "#dcc0e4"],
+  frozen: [0, 18, "#c4c4c4"],
+  cut: [21, 3, RED],
+  stalled: [21, 3, RED],
+};
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(3)} s`;
 
-export function laneOf(name: string, phases: readonly Phase[], visits: readonly Visit[]): Lane {
+export function laneOf(
+  name: string,
+  phases: readonly ProcessPhase[],
+  visits: readonly Visit[],
+): DrawnLane {
   return (scale, end) => {
     const x = (ms: number): number => scale((ms * 1000) as Instant);
     const bars = Object.entries(BARS).flatMap(([kind, [top, height, fill]]) =>

@@ -18,7 +18,7 @@ interface Line {
   times: number;
 }
 
-export class Story {
+export class AppStory {
   /** Every step, which must be the same in two runs of one plan. */
   readonly steps: string[] = [];
   readonly #stage: Pick<Stage, "now">;

@@ -19,27 +19,27 @@ import {
   type PartitionEntries,
 } from "../../../../src/core/ports/client-requests.ts";
 import type { CommittedLog } from "../../../checks/raft/committed-log.ts";
-import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../../cluster/requests.ts";
 import type { Computer } from "../../../observe/observer.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
 import type { AppPoint } from "../app-plan.ts";
-import type { Process } from "../process.ts";
-import type { Story } from "./story.ts";
+import type { AppProcess } from "../process.ts";
+import type { AppStory } from "./story.ts";
 
 type Of<Union, Kind> = Extract<Union, { kind: Kind }>;
 
 const nameOf = ({ name, partition }: TopicPlace) => `${name}/${partition}`;
 
 /** A request that is on its way takes effect, whatever happens to its sender. */
-const lateNoteOf = (process: Process): string =>
+const lateNoteOf = (process: AppProcess): string =>
   process.isDead || process.isIn("frozen") ? "sent before it stopped" : "";
 const UNANSWERED = "the fault keeps the answer from it";
 const UNHEARD = "the fault keeps this from it";
 
 /** An append of records that a node has taken, and that the story does not have yet. */
 interface OpenAppend {
-  readonly process: Process;
-  readonly request: Of<ClientRequest, "append">;
+  readonly process: AppProcess;
+  readonly request: Of<ShortRequest, "append">;
   /** Its entry comes after this one. */
   readonly after: LogIndex;
   /** Whether its node can no longer answer that it is stored. */
@@ -47,7 +47,7 @@ interface OpenAppend {
 }
 
 export class Traffic {
-  readonly #story: Story;
+  readonly #story: AppStory;
   readonly #loop: EventLoop;
   /** Null in a run without checkers. */
   readonly #committed: CommittedLog | null;
@@ -58,14 +58,14 @@ export class Traffic {
   readonly #told = new Set<LogIndex>();
   #seenIndex = 0;
   readonly #sawTimeout: (ms: number) => void;
-  readonly #asked = new Map<number, { process: Process; request: ClientRequest }>();
+  readonly #asked = new Map<number, { process: AppProcess; request: ShortRequest }>();
   /** By the partition's id. */
   readonly #names = new Map<number, string>([[0, nameOf(DEFAULT_PLACE)]]);
   /** What each process last heard of its partitions, by group. */
-  readonly #shares = new Map<Process, Map<string, { text: string; end?: () => void }>>();
+  readonly #shares = new Map<AppProcess, Map<string, { text: string; end?: () => void }>>();
 
   constructor(
-    story: Story,
+    story: AppStory,
     loop: EventLoop,
     committed: CommittedLog | null,
     sawTimeout: (ms: number) => void,
@@ -76,7 +76,7 @@ export class Traffic {
     this.#sawTimeout = sawTimeout;
   }
 
-  offered(process: Process | undefined, node: Computer, request: ClientRequest): void {
+  offered(process: AppProcess | undefined, node: Computer, request: ShortRequest): void {
     if (process === undefined || request.kind === "cancel") return;
     this.#asked.set(request.requestId, { process, request });
     if (request.kind === "group-member" && "sessionTimeoutMs" in request.request)
@@ -98,7 +98,7 @@ export class Traffic {
   }
 
   /** Returns the process that has asked. */
-  answered(answer: Answer): Process | undefined {
+  answered(answer: ShortAnswer): AppProcess | undefined {
     this.#learnNames(answer);
     const asked = this.#asked.get(answer.requestId);
     if (asked === undefined) return undefined;
@@ -163,7 +163,7 @@ export class Traffic {
       );
   }
 
-  #learnNames(answer: Answer): void {
+  #learnNames(answer: ShortAnswer): void {
     for (const { name, partitions } of answer.kind === "topics" ? answer.topics : [])
       for (const [partition, { id }] of partitions.entries())
         this.#names.set(id, nameOf({ name, partition }));
@@ -172,7 +172,7 @@ export class Traffic {
       if ("id" in place) this.#names.set(place.id, `${place.topic}/${place.partition}`);
   }
 
-  #tell(process: Process, request: ClientRequest, answer: Answer): AppPoint | null {
+  #tell(process: AppProcess, request: ShortRequest, answer: ShortAnswer): AppPoint | null {
     if (request.kind === "append") return this.#changed(process, request, answer);
     if (process.isDead) return null;
     if (request.kind === "group-member") return this.#member(process, request, answer);
@@ -184,7 +184,7 @@ export class Traffic {
     return null;
   }
 
-  #delivered(process: Process, { topic, from }: FetchPart, { entries }: PartitionEntries): void {
+  #delivered(process: AppProcess, { topic, from }: FetchPart, { entries }: PartitionEntries): void {
     const spans = entries.filter((entry) => !isMarker(entry)).map((one) => one.partition ?? one);
     const [first, last] = [spans[0], spans.at(-1)];
     if (first === undefined || last === undefined) return;
@@ -199,9 +199,9 @@ export class Traffic {
   }
 
   #changed(
-    process: Process,
-    request: Of<ClientRequest, "append">,
-    answer: Answer,
+    process: AppProcess,
+    request: Of<ShortRequest, "append">,
+    answer: ShortAnswer,
   ): AppPoint | null {
     const { control } = request.draft;
     const [who, note] = [process.name, lateNoteOf(process)];
@@ -241,7 +241,7 @@ export class Traffic {
     return change.outcome === "commit";
   }
 
-  #member(process: Process, asked: Of<ClientRequest, "group-member">, answer: Answer) {
+  #member(process: AppProcess, asked: Of<ShortRequest, "group-member">, answer: ShortAnswer) {
     const { group } = asked.request;
     const heard = this.#shareIn(answer);
     if (answer.kind === "group-member" && answer.answer.kind === "left") process.workedAtMs = null;
@@ -256,7 +256,7 @@ export class Traffic {
     return heard.point;
   }
 
-  #shareIn(answer: Answer): { readonly text: string; readonly point: AppPoint | null } | null {
+  #shareIn(answer: ShortAnswer): { readonly text: string; readonly point: AppPoint | null } | null {
     const owns = (names: readonly string[]) =>
       names.length === 0
         ? { text: "owns nothing", point: null }

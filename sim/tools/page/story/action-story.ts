@@ -1,7 +1,7 @@
 // Tells the actions of the user, and says so if one has had no effect.
 
 import type { UserAction } from "../actions.ts";
-import type { Explanation, Timeline } from "../timeline.ts";
+import type { Caption, RunTimeline } from "../timeline.ts";
 
 const NO_FAULT = "the node is down, or the plan allows no fault at this moment";
 
@@ -30,11 +30,11 @@ const WORDS: Readonly<Record<UserAction["kind"], readonly [did: string, idle: st
 
 /** The explanations of the timeline, with a sentence before the effects of each action. */
 export function tellActions(
-  { explanations, names, endsAt }: Timeline,
+  { explanations, names, endsAt }: RunTimeline,
   actions: readonly UserAction[],
-): Explanation[] {
+): Caption[] {
   const eventful = new Set(explanations.flatMap(({ at, weight }) => (weight > 0 ? at : [])));
-  const told = actions.map((action): Explanation => {
+  const told = actions.map((action): Caption => {
     const at = action.atMs * 1000;
     const [did, idle] = WORDS[action.kind];
     const what = did

@@ -6,9 +6,9 @@ import { nodesNamed } from "../../../explain/fact-references.ts";
 import { isFrame } from "../../../observe/format.ts";
 import type { RunReport } from "../../../run.ts";
 import { nameOf } from "../../../world/server.ts";
-import type { Ending } from "../timeline.ts";
+import type { RunEnding } from "../timeline.ts";
 
-export function describeEnding(report: RunReport): Ending {
+export function describeEnding(report: RunReport): RunEnding {
   const { violation, events, digest, nodes, excuse, losses } = report;
   const note = `${events} events, digest ${digest}`;
   if (violation === null) {

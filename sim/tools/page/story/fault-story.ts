@@ -5,8 +5,8 @@ import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import { listOf } from "../../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../../observe/observer.ts";
 import { FAULT_WORDS } from "../../../observe/summary.ts";
-import type { Plan, PlannedFault, Target } from "../../../plan/plan.ts";
-import type { Explanation, Trouble } from "../timeline.ts";
+import type { FaultTarget, Plan, PlannedFault } from "../../../plan/plan.ts";
+import type { Caption, Trouble } from "../timeline.ts";
 import type { Teller } from "./teller.ts";
 
 /** The story describes the effects of these faults, so it need not name them. */
@@ -32,7 +32,7 @@ const FINAL_FAULTS: Readonly<Record<NonNullable<Plan["finalFault"]>["kind"], str
 export class FaultStory implements Observer {
   readonly #teller: Teller;
   /** The sentences for the ends of faults. They may lie in the future. */
-  readonly #ends: Explanation[] = [];
+  readonly #ends: Caption[] = [];
   /** By place. */
   readonly #hangs = new Map<number, Trouble>();
   #stage: Stage | null = null;
@@ -42,7 +42,7 @@ export class FaultStory implements Observer {
   }
 
   /** The ends of the faults that have ended by themselves. */
-  get ends(): Explanation[] {
+  get ends(): Caption[] {
     return this.#ends.filter(({ at }) => at <= (this.#stage?.now ?? 0));
   }
 
@@ -120,7 +120,7 @@ export class FaultStory implements Observer {
   }
 
   /** The node that a plan means. "leader" is the one with the highest term in the first cluster. */
-  #find(target: Target): Computer | null {
+  #find(target: FaultTarget): Computer | null {
     const { nodes, plan } = this.#stage as Stage;
     if (target !== "leader") return nodes[target] ?? null;
     const leaders = nodes

@@ -6,7 +6,7 @@ import type { Entry } from "../../../../src/core/entries/entry.ts";
 import { HARD_STATE_FILE } from "../../../../src/core/log/format/file-names.ts";
 import type { MembershipChange } from "../../../../src/core/ports/client-requests.ts";
 import type { RaftMessage, RaftStatus } from "../../../../src/core/raft/protocol.ts";
-import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
+import type { ShortAnswer, ShortRequest } from "../../../cluster/requests.ts";
 import { listOf } from "../../../observe/format.ts";
 import type { Computer, Observer } from "../../../observe/observer.ts";
 import type { KnownNode, RaftStory } from "./raft-story.ts";
@@ -62,7 +62,7 @@ export class OutputStory implements Observer {
     if (message !== null) this.#later(node, (known, before) => this.#check(known, before, message));
   }
 
-  offered(node: Computer, request: ClientRequest): void {
+  offered(node: Computer, request: ShortRequest): void {
     const task =
       request.kind === "change-membership"
         ? describeChange(request.change)
@@ -74,7 +74,7 @@ export class OutputStory implements Observer {
     this.#teller.say(node, 1, `is asked to ${task}.`);
   }
 
-  answered(node: Computer, answer: Answer): void {
+  answered(node: Computer, answer: ShortAnswer): void {
     const task = this.#tasks.get(`${node.name} ${answer.requestId}`);
     this.#tasks.delete(`${node.name} ${answer.requestId}`);
     if (answer.kind === "fault" && task !== undefined)

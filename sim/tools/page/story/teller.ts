@@ -1,7 +1,7 @@
 // What the parts that tell a run need of the recorder of its timeline.
 
 import type { Computer } from "../../../observe/observer.ts";
-import type { Explanation, Trouble } from "../timeline.ts";
+import type { Caption, Trouble } from "../timeline.ts";
 
 /** What the page needs of a node. Recordings of real nodes have no more. */
 export type ShownNode = Pick<Computer, "name" | "place" | "life" | "isPaused"> &
@@ -9,7 +9,7 @@ export type ShownNode = Pick<Computer, "name" | "place" | "life" | "isPaused"> &
 
 export interface Teller {
   /** Adds a sentence. With a node, it begins with the node's name. */
-  say(node: ShownNode | null, weight: Explanation["weight"], what: string): void;
+  say(node: ShownNode | null, weight: Caption["weight"], what: string): void;
   /** Adds a sentence about something that a correct node never does. */
   accuse(node: ShownNode, what: string): void;
   /** Begins a trouble now. */

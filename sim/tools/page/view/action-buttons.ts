@@ -1,7 +1,7 @@
 // The buttons for actions on a node, and on the whole cluster.
 
 import type { UserAction } from "../actions.ts";
-import type { NodeState, Timeline } from "../timeline.ts";
+import type { NodeState, RunTimeline } from "../timeline.ts";
 import { byId, html, set, write } from "./dom.ts";
 
 /** An action without its time. */
@@ -48,7 +48,7 @@ export class ActionButtons {
   }
 
   draw(
-    timeline: Timeline,
+    timeline: RunTimeline,
     at: number,
     states: readonly NodeState[],
     selected: number | null,
@@ -90,7 +90,7 @@ export class ActionButtons {
 }
 
 /** An action takes place in the next millisecond. */
-function findRefusal({ faultsEndAt = 0, ending, endsAt }: Timeline, at: number): string | null {
+function findRefusal({ faultsEndAt = 0, ending, endsAt }: RunTimeline, at: number): string | null {
   const next = (Math.floor(at / 1000) + 1) * 1000;
   if (faultsEndAt <= 1000)
     return "This plan leaves no time for faults. To act, choose another cluster.";
@@ -101,7 +101,7 @@ function findRefusal({ faultsEndAt = 0, ending, endsAt }: Timeline, at: number):
     : null;
 }
 
-function choicesFor(timeline: Timeline, state: NodeState, node: number): Choice[] {
+function choicesFor(timeline: RunTimeline, state: NodeState, node: number): Choice[] {
   if (state.condition === "lost") return [];
   if (state.condition === "down" || state.condition === "paused") {
     const label = state.condition === "paused" ? "Let it go on" : "Start it again";

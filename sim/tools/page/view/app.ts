@@ -3,7 +3,7 @@
 import { DEFAULT_PROFILE } from "../../../plan/profiles.ts";
 import type { UserAction } from "../actions.ts";
 import { decodeAddress, encodeAddress, FIRST_PAGE, type PageState, SEED_FORM } from "../address.ts";
-import type { Timeline } from "../timeline.ts";
+import type { RunTimeline } from "../timeline.ts";
 import { ActionButtons, type NewAction } from "./action-buttons.ts";
 import { byId, write } from "./dom.ts";
 import { BUGS, EngineClient } from "./engine-client.ts";
@@ -116,7 +116,7 @@ class App {
   #run(): void {
     const state = this.#state;
     complain(null);
-    const show = (timeline: Timeline) => {
+    const show = (timeline: RunTimeline) => {
       this.#shown = state;
       this.#player.show(timeline, state);
       describePage(state, timeline);
@@ -128,7 +128,7 @@ class App {
     } else this.#ask(this.#order(CLICK_AHEAD_MS), show);
   }
 
-  #order(aheadMs: number): Promise<Timeline> {
+  #order(aheadMs: number): Promise<RunTimeline> {
     const { source, actions, bug } = this.#state;
     const openUntilMs = Math.ceil(this.#player.at / 1000) + aheadMs;
     return this.#engine.call("run", bug, { source, actions, openUntilMs });
@@ -208,7 +208,7 @@ function complain(problem: string | null): void {
   byId("error").hidden = problem === null;
 }
 
-function readTimeline(): Timeline | null {
+function readTimeline(): RunTimeline | null {
   const text = byId("timeline").textContent ?? "";
   if (text === "") return null;
   const timeline = JSON.parse(text);

@@ -1,11 +1,11 @@
 // Draws the cluster: the nodes in a ring, the links between them, and the messages on their way.
 
 import {
-  type Condition,
   listTroubles,
   type NodeState,
   REMOVED,
-  type Timeline,
+  type RunTimeline,
+  type ShownCondition,
   type Transmission,
 } from "../timeline.ts";
 import { colourOf, lastBefore, set, svg, write } from "./dom.ts";
@@ -21,7 +21,7 @@ const FLIGHT_MICROS = 400_000;
 /** A lost message is seen for the first part of its way. */
 const LOST_MICROS = 12_000;
 
-export const CONDITIONS: Readonly<Record<Condition, string>> = {
+export const CONDITIONS: Readonly<Record<ShownCondition, string>> = {
   absent: "not started",
   starting: "starting",
   outside: "not joined",
@@ -36,7 +36,7 @@ export const CONDITIONS: Readonly<Record<Condition, string>> = {
   lost: "bad disk",
 };
 
-const TIMED: readonly Condition[] = ["follower", "pre-candidate", "candidate"];
+const TIMED: readonly ShownCondition[] = ["follower", "pre-candidate", "candidate"];
 
 interface NodeParts {
   readonly timer: SVGCircleElement;
@@ -56,7 +56,7 @@ export class ClusterView {
   #size = WIDE;
   #parts: NodeParts[] = [];
   #dots: SVGCircleElement[] = [];
-  #timeline: Timeline | null = null;
+  #timeline: RunTimeline | null = null;
   #cuts = "";
 
   constructor(root: SVGSVGElement, picked: (place: number) => void) {
@@ -75,7 +75,7 @@ export class ClusterView {
     this.#cuts = "?";
   }
 
-  show(timeline: Timeline): void {
+  show(timeline: RunTimeline): void {
     const isOther = this.#timeline?.names.join() !== timeline.names.join();
     this.#timeline = timeline;
     this.#cuts = "?";
@@ -153,7 +153,7 @@ export class ClusterView {
     write(term, more);
   }
 
-  #drawLinks(timeline: Timeline, at: number, states: readonly NodeState[]): void {
+  #drawLinks(timeline: RunTimeline, at: number, states: readonly NodeState[]): void {
     const cut = new Set<string>();
     for (const { pairs, from, until } of timeline.linkCuts)
       if (from <= at && (until === null || at < until))
@@ -182,7 +182,7 @@ export class ClusterView {
     return group;
   }
 
-  #drawMessages(timeline: Timeline, at: number): void {
+  #drawMessages(timeline: RunTimeline, at: number): void {
     let used = 0;
     const { transmissions } = timeline;
     for (let place = lastBefore(transmissions, at, ({ sentAt }) => sentAt); place >= 0; place--) {

@@ -1,6 +1,6 @@
 // The lists beside the cluster: the events, in sentences, and the requests of clients.
 
-import type { Explanation, Request, Timeline } from "../timeline.ts";
+import type { Caption, RunTimeline, ShownAppend } from "../timeline.ts";
 import { html, lastBefore, set, write } from "./dom.ts";
 
 const SHOWN = 40;
@@ -10,7 +10,7 @@ export class ExplanationsView {
   readonly #root: HTMLElement;
   readonly #goTo: (at: number) => void;
   /** Without the usual traffic. */
-  #explanations: readonly Explanation[] = [];
+  #explanations: readonly Caption[] = [];
   #last = -2;
 
   constructor(root: HTMLElement, goTo: (at: number) => void) {
@@ -18,7 +18,7 @@ export class ExplanationsView {
     this.#goTo = goTo;
   }
 
-  show(timeline: Timeline): void {
+  show(timeline: RunTimeline): void {
     this.#explanations = timeline.explanations.filter(({ weight }) => weight > 0);
     this.#last = -2;
   }
@@ -51,7 +51,7 @@ export class ExplanationsView {
 }
 
 /** The last lines, latest first. Equal ones become one, unless a fault or a new leader lies between. */
-function fold(all: readonly Explanation[]): { explanation: Explanation; times: number }[] {
+function fold(all: readonly Caption[]): { explanation: Caption; times: number }[] {
   const lines: ReturnType<typeof fold> = [];
   let since = 0;
   for (const explanation of all.toReversed()) {
@@ -68,7 +68,7 @@ function fold(all: readonly Explanation[]): { explanation: Explanation; times: n
   return lines;
 }
 
-const OUTCOMES: Readonly<Record<Request["outcome"], string>> = {
+const OUTCOMES: Readonly<Record<ShownAppend["outcome"], string>> = {
   pending: "waits",
   ok: "acknowledged",
   fail: "refused",
@@ -77,14 +77,14 @@ const OUTCOMES: Readonly<Record<Request["outcome"], string>> = {
 
 export class RequestsView {
   readonly #rows: HTMLElement[];
-  #requests: readonly Request[] = [];
+  #requests: readonly ShownAppend[] = [];
 
   constructor(root: HTMLElement) {
     this.#rows = Array.from({ length: REQUESTS_SHOWN }, () => html("li"));
     root.replaceChildren(...this.#rows);
   }
 
-  show(timeline: Timeline): void {
+  show(timeline: RunTimeline): void {
     this.#requests = timeline.requests.toSorted((a, b) => a.startedAt - b.startedAt);
   }
 

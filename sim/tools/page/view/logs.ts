@@ -1,6 +1,6 @@
 // Draws the end of each node's log: a column for each index, coloured by the term of its entry.
 
-import { findTerm, type NodeState, type Timeline } from "../timeline.ts";
+import { findTerm, type NodeState, type RunTimeline } from "../timeline.ts";
 import { colourOf, html, set, write } from "./dom.ts";
 
 const COLUMNS_MAX = 24;
@@ -11,13 +11,13 @@ export class LogsView {
   readonly #root: HTMLElement;
   readonly #rows: { readonly cells: HTMLElement[]; readonly sum: HTMLElement }[] = [];
   readonly #heads: HTMLElement[] = [];
-  #timeline: Timeline | null = null;
+  #timeline: RunTimeline | null = null;
 
   constructor(root: HTMLElement) {
     this.#root = root;
   }
 
-  show(timeline: Timeline): void {
+  show(timeline: RunTimeline): void {
     const isOther = this.#timeline?.names.join() !== timeline.names.join();
     this.#timeline = timeline;
     // Other protocols have none.
@@ -58,7 +58,7 @@ export class LogsView {
     for (const [place, state] of states.entries()) this.#drawRow(timeline, place, state, first);
   }
 
-  #drawRow(timeline: Timeline, place: number, state: NodeState, first: number): void {
+  #drawRow(timeline: RunTimeline, place: number, state: NodeState, first: number): void {
     const row = this.#rows[place];
     if (row === undefined) return;
     const runs = timeline.logs.get(state.log) ?? [];

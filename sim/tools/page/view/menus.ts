@@ -3,7 +3,7 @@
 import { DEFAULT_PROFILE } from "../../../plan/profiles.ts";
 import type { PageState } from "../address.ts";
 import type { RunSource } from "../engine.ts";
-import type { Timeline } from "../timeline.ts";
+import type { RunTimeline } from "../timeline.ts";
 import { byId, html, write } from "./dom.ts";
 import { BUGS } from "./engine-client.ts";
 import { COMMAND } from "./keeping.ts";
@@ -89,7 +89,7 @@ export function fillBugs(choose: (bug: string | null) => void): void {
 }
 
 /** Makes the menus and the text below them agree with what is shown. */
-export function describePage(state: PageState, timeline: Timeline): void {
+export function describePage(state: PageState, timeline: RunTimeline): void {
   const { source, bug } = state;
   const menu = byId<HTMLSelectElement>("source");
   const isRecorded = source.kind === "recordings";
@@ -124,7 +124,7 @@ function findItem(source: RunSource): string | undefined {
 
 function describeSource(
   { source, actions, bug }: PageState,
-  timeline: Timeline,
+  timeline: RunTimeline,
 ): (Node | string)[] {
   if (source.kind === "playground")
     return [
@@ -146,7 +146,7 @@ function describeSource(
   return [drawn, " ", command, ` has the same run: ${timeline.ending?.note}.`];
 }
 
-function describeOmission(source: RunSource, { omitted }: Timeline): (Node | string)[] {
+function describeOmission(source: RunSource, { omitted }: RunTimeline): (Node | string)[] {
   if (omitted === undefined) return [];
   return [
     html("strong", {}, "This is not the run that the command has."),

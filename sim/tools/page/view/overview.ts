@@ -1,6 +1,6 @@
 // Draws the whole run as one track for each node: who led when, and who was down.
 
-import type { NodeState, Timeline } from "../timeline.ts";
+import type { NodeState, RunTimeline } from "../timeline.ts";
 import { colourOf } from "./dom.ts";
 
 const TRACK = 11;
@@ -8,7 +8,11 @@ const TRACK = 11;
 const NAMES_WIDTH = 28;
 
 /** Draws the time up to `until` on the canvas. `dpr` is the number of pixels for each CSS pixel. */
-export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, until: number): void {
+export function drawOverview(
+  canvas: HTMLCanvasElement,
+  timeline: RunTimeline,
+  until: number,
+): void {
   const context = canvas.getContext("2d");
   if (context === null || until <= 0) return;
   const ratio = window.devicePixelRatio || 1;

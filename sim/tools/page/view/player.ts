@@ -1,7 +1,7 @@
 // Plays a timeline: keeps the moment that is shown, moves it, and has all views draw it.
 
 import type { PageState } from "../address.ts";
-import type { NodeState, Timeline } from "../timeline.ts";
+import type { NodeState, RunTimeline } from "../timeline.ts";
 import type { ActionButtons } from "./action-buttons.ts";
 import { ClusterView } from "./cluster.ts";
 import { byId, html, lastBefore, set, write } from "./dom.ts";
@@ -36,7 +36,7 @@ export class Player {
   readonly #events: PlayerEvents;
   readonly #time = byId<HTMLInputElement>("time");
   readonly #speed = byId<HTMLSelectElement>("speed");
-  #shown: { readonly timeline: Timeline; readonly state: PageState } | null = null;
+  #shown: { readonly timeline: RunTimeline; readonly state: PageState } | null = null;
   #at = 0;
   /** The latest moment that was shown. A playground has no future yet. */
   #seen = 0;
@@ -82,7 +82,7 @@ export class Player {
     [this.#at, this.#seen, this.#isPlaying] = [at, at, true];
   }
 
-  show(timeline: Timeline, state: PageState): void {
+  show(timeline: RunTimeline, state: PageState): void {
     this.#shown = { timeline, state };
     for (const view of [
       this.#cluster,
@@ -205,7 +205,7 @@ export class Player {
     if (!this.#isPlaying) this.#sequence.draw(at);
   }
 
-  #drawTime(timeline: Timeline): void {
+  #drawTime(timeline: RunTimeline): void {
     const end = this.reach;
     set(this.#time, "max", Math.ceil(end));
     this.#time.value = String(this.#at);
@@ -219,7 +219,7 @@ export class Player {
 }
 
 /** A run is first shown where it gets interesting: at its first leader or fault. */
-function findFirstMoment({ explanations, states }: Timeline, isPlayground: boolean): number {
+function findFirstMoment({ explanations, states }: RunTimeline, isPlayground: boolean): number {
   const first = explanations.find(({ weight }) => weight > 1)?.at ?? 0;
   if (!isPlayground) return Math.max(0, first - LEAD_IN_MICROS);
   // A playground waits for its founders to vote, because it cannot lose its leader before.
@@ -227,7 +227,7 @@ function findFirstMoment({ explanations, states }: Timeline, isPlayground: boole
   return Math.max(first, ...joined);
 }
 
-function drawVerdict({ ending, endsAt }: Timeline, at: number): void {
+function drawVerdict({ ending, endsAt }: RunTimeline, at: number): void {
   const box = byId("verdict");
   const isOver = ending !== null && at >= endsAt;
   if (box.hidden === !isOver) return;

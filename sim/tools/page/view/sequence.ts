@@ -1,19 +1,19 @@
 // Draws the last messages between the nodes: a line for each node, and time runs downwards.
 
 import { hasArrived, type SequenceRow, sequenceOf } from "../sequence.ts";
-import type { Timeline } from "../timeline.ts";
+import type { RunTimeline } from "../timeline.ts";
 import { html } from "./dom.ts";
 
 export class SequenceView {
   readonly #root: HTMLElement;
-  #timeline: Timeline | null = null;
+  #timeline: RunTimeline | null = null;
   #key = "";
 
   constructor(root: HTMLElement) {
     this.#root = root;
   }
 
-  show(timeline: Timeline): void {
+  show(timeline: RunTimeline): void {
     this.#timeline = timeline;
     this.#key = "";
   }

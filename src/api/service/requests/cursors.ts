@@ -12,7 +12,7 @@ import type {
   FetchCursorRequest,
   ListCursorsRequest,
 } from "../../proto/generated/messages.ts";
-import type { CommitCursorRequest, TopicTarget } from "../../proto/rpc-messages.ts";
+import type { CursorCommit, TopicTarget } from "../../proto/rpc-messages.ts";
 import { type Access, cursorNeed, needFor } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import type { AppendConditions, Done, NodeRequests } from "../node-requests.ts";
@@ -35,7 +35,7 @@ export class CursorRequests {
     this.#access = access;
   }
 
-  commit(caller: Caller, request: CommitCursorRequest): Promise<Done | Fault> {
+  commit(caller: Caller, request: CursorCommit): Promise<Done | Fault> {
     const { name, ttlMs, expected } = request;
     const offset = request.offset as Offset;
     const at = expected === undefined ? {} : { expectedCursor: expected as Offset | null };

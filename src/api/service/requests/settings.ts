@@ -7,7 +7,7 @@ import {
   parseSettings,
   type SettingChanges,
 } from "../../../core/entries/cluster-settings.ts";
-import type { Setting } from "../../proto/generated/messages.ts";
+import type { SettingDescription } from "../../proto/generated/messages.ts";
 import { type Access, clusterNeed, DESCRIBE } from "../access.ts";
 import type { MessageLimits } from "../appends/message-limits.ts";
 import type { Caller } from "../caller.ts";
@@ -29,7 +29,7 @@ export class SettingRequests {
     return this.#node.status()?.settings ?? {};
   }
 
-  async list(caller: Caller): Promise<{ settings: Setting[] } | Fault> {
+  async list(caller: Caller): Promise<{ settings: SettingDescription[] } | Fault> {
     const fault =
       this.#access.refusal(caller, DESCRIBE) ?? (await this.#node.freshen(caller, "linearizable"));
     if (fault !== null) return fault;

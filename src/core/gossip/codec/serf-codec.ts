@@ -7,7 +7,7 @@ import type {
   EventSlot,
   LamportTime,
   Query,
-  QueryResponse,
+  QueryResponseMessage,
   RelayMessage,
   SerfMessage,
   SerfState,
@@ -224,7 +224,7 @@ function decodeQuery(fields: MsgpackFields): Query | DropReason {
   });
 }
 
-function decodeResponse(fields: MsgpackFields): QueryResponse | DropReason {
+function decodeResponse(fields: MsgpackFields): QueryResponseMessage | DropReason {
   return fields.finish({
     kind: "query-response",
     time: fields.time("LTime"),

@@ -13,7 +13,7 @@ import type {
   EventSlot,
   LamportTime,
   Query,
-  QueryResponse,
+  QueryResponseMessage,
   RelayMessage,
   SerfState,
   UserEventMessage,
@@ -27,7 +27,7 @@ import { UserEvents } from "./user-events.ts";
 export interface ReceivedGossip {
   /** The packet's source address, which may be forged. */
   readonly from: Address;
-  readonly message: UserEventMessage | Query | QueryResponse | RelayMessage;
+  readonly message: UserEventMessage | Query | QueryResponseMessage | RelayMessage;
   /** The whole encoded message, type byte first. */
   readonly bytes: FrozenBytes;
   readonly budget: ReplyBudget;

@@ -9,7 +9,7 @@ import { encodeFilter } from "../codec/query-payloads.ts";
 import { encodeSerf } from "../codec/serf-codec.ts";
 import type { LamportClock } from "../lamport.ts";
 import type { LocalMember } from "../local-member.ts";
-import { type LamportTime, QUERY_ACK, type Query, type QueryResponse } from "../messages.ts";
+import { type LamportTime, QUERY_ACK, type Query, type QueryResponseMessage } from "../messages.ts";
 import type { DropReason, QueryTally, Question } from "../protocol.ts";
 
 /** Serf's limit for an encoded query. */
@@ -91,7 +91,7 @@ export class OwnQueries {
   }
 
   /** Takes one ack or answer. */
-  receive(now: Instant, response: QueryResponse): DropReason | null {
+  receive(now: Instant, response: QueryResponseMessage): DropReason | null {
     const running = this.#running.get(response.time);
     if (running?.id !== response.id || now >= running.endsAt) {
       return this.#ended.get(response.time) === response.id ? null : "no-such-query";

@@ -15,7 +15,7 @@ import {
   QUERY_ACK,
   QUERY_NO_BROADCAST,
   type Query,
-  type QueryResponse,
+  type QueryResponseMessage,
   type RelayMessage,
 } from "../messages.ts";
 import type { DropReason, QueryId } from "../protocol.ts";
@@ -181,7 +181,7 @@ export class Queries {
   #respond(
     now: Instant,
     query: Query,
-    response: QueryResponse,
+    response: QueryResponseMessage,
     budget: ReplyBudget | null,
   ): boolean {
     const { source, sourceNode, relayFactor } = query;
@@ -237,6 +237,6 @@ function responseOf(
   { time, id }: Query,
   flags: number,
   payload: FrozenBytes,
-): QueryResponse {
+): QueryResponseMessage {
   return { kind: "query-response", time, id, from, flags, payload };
 }

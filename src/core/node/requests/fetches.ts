@@ -32,7 +32,7 @@ import type { NodeOptions } from "../protocol.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import { type FetchSource, PartitionScan, type ScanResult } from "../replica/partition-scan.ts";
 
-export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
+export type NodeFetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
 /** An answer has records of at most this many partitions, which bounds the work of a turn. */
 const READS_MAX = 512;
@@ -44,7 +44,7 @@ const GATHER = millis(100);
 const GATHERED_BYTES_MAX = 16 * 1024 * 1024;
 
 interface Fetch {
-  request: FetchRequest;
+  request: NodeFetchRequest;
   /** One for each partition of the request, in its order. A slot becomes null when its result is in `results`. */
   readonly slots: (Slot | null)[];
   /** The slots that may have something to report, in the order in which they get their turn. */
@@ -135,7 +135,7 @@ export class Fetches {
     assert(this.#gatheredBytes === bytes, "only live fetches hold records", this.#gatheredBytes);
   }
 
-  request(now: Instant, request: FetchRequest): void {
+  request(now: Instant, request: NodeFetchRequest): void {
     const { requestId, parts } = request;
     if (this.size >= this.#openMax) {
       this.#output.answer({ kind: "fault", requestId, fault: FETCHES_FULL });
@@ -159,7 +159,7 @@ export class Fetches {
     this.#serve(now, fetch);
   }
 
-  #begin(request: FetchRequest): Fetch {
+  #begin(request: NodeFetchRequest): Fetch {
     const id = request.continues;
     const kept = id === undefined ? undefined : this.#kept.get(id);
     if (kept === undefined) {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { Copy } from "../../../../sim/fuzzers/archive/copy.ts";
-import { History } from "../../../../sim/fuzzers/archive/history.ts";
+import { ArchiveHistory } from "../../../../sim/fuzzers/archive/history.ts";
 import { pointAt } from "../../../../sim/fuzzers/log/log-model.ts";
 import { type LogIndex, NO_INDEX } from "../../../../src/core/base/ids.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
@@ -14,7 +14,7 @@ const AT = 10 as LogIndex;
 
 /** Offers the snapshot at AT. Returns the `asOf` that is staged, or null if the log refuses. */
 function stagedAsOf(offered: number, cluster?: string): number | null {
-  const [history, prng] = [new History(), new Prng("1")];
+  const [history, prng] = [new ArchiveHistory(), new Prng("1")];
   while (history.entries.length < AT) history.extend(prng);
   const copy = new Copy(history, prng);
   copy.open();

@@ -3,7 +3,11 @@
 import { expect, test } from "vitest";
 import { framesIn, isArchiveFile } from "../../../../sim/checks/disk/archived-frames.ts";
 import { Copy } from "../../../../sim/fuzzers/archive/copy.ts";
-import { ALL_PARTITIONS, COMPACTED, History } from "../../../../sim/fuzzers/archive/history.ts";
+import {
+  ALL_PARTITIONS,
+  ArchiveHistory,
+  COMPACTED,
+} from "../../../../sim/fuzzers/archive/history.ts";
 import { pointAt } from "../../../../sim/fuzzers/log/log-model.ts";
 import { crc32c } from "../../../../src/core/base/encoding/crc32c.ts";
 import { type LogIndex, NO_INDEX, type WallMs } from "../../../../src/core/base/ids.ts";
@@ -27,9 +31,9 @@ interface Unit {
 
 class Member {
   readonly copy: Copy;
-  readonly #history: History;
+  readonly #history: ArchiveHistory;
 
-  constructor(history: History, prng: Prng, runBytes: number, isPacked: boolean) {
+  constructor(history: ArchiveHistory, prng: Prng, runBytes: number, isPacked: boolean) {
     this.#history = history;
     this.copy = new Copy(history, prng);
     const { host } = this.copy;
@@ -147,7 +151,7 @@ class Member {
 }
 
 function clusterOf(seed: string, arePacked: readonly boolean[] = [true, true, true]) {
-  const [history, prng] = [new History(), new Prng(seed)];
+  const [history, prng] = [new ArchiveHistory(), new Prng(seed)];
   while (history.entries.length < 300) history.extend(prng);
   history.startsAt = () => () => 0 as never;
   const members = [6000, 9000, 14_000].map(

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { packedFramesIn } from "../../../../sim/checks/disk/archived-frames.ts";
 import { Copy } from "../../../../sim/fuzzers/archive/copy.ts";
-import { History } from "../../../../sim/fuzzers/archive/history.ts";
+import { ArchiveHistory } from "../../../../sim/fuzzers/archive/history.ts";
 import { PARTITIONS, pointAt } from "../../../../sim/fuzzers/log/log-model.ts";
 import { type LogIndex, NO_INDEX, type WallMs } from "../../../../src/core/base/ids.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
@@ -14,7 +14,7 @@ const HOUR = 3_600_000;
 
 /** A log whose archive has 600 entries in adopted segments. Nothing is trimmed. */
 function archived() {
-  const [history, prng] = [new History(), new Prng("packs")];
+  const [history, prng] = [new ArchiveHistory(), new Prng("packs")];
   while (history.entries.length < 600) history.extend(prng);
   history.startsAt = () => () => 0 as never;
   const copy = new Copy(history, prng);

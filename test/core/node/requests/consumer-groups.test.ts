@@ -1,7 +1,7 @@
 // Consumer groups of a running node: what members and readers learn, and when groups are idle.
 
 import { expect, test } from "vitest";
-import type { Answer } from "../../../../sim/cluster/requests.ts";
+import type { ShortAnswer } from "../../../../sim/cluster/requests.ts";
 import { planOf } from "../../../../sim/plan/plan.ts";
 import { World } from "../../../../sim/world.ts";
 import { encodeUtf8 } from "../../../../src/core/base/encoding/utf8.ts";
@@ -49,7 +49,7 @@ test("a member gets the partitions that its topic gets later", () => {
 });
 
 test("only the leader says which members a group has now", () => {
-  const answers: Answer[] = [];
+  const answers: ShortAnswer[] = [];
   const plan = planOf({
     format: 1,
     seed: "1",

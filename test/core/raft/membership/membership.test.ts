@@ -1,6 +1,6 @@
 // Membership changes (paper, section 6; thesis, chapter 4), one test per claim.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../../../sim/fuzzers/raft/cluster.ts";
+import { RaftCluster } from "../../../../sim/fuzzers/raft/cluster.ts";
 import { type Instant, NEVER } from "../../../../src/core/base/ids.ts";
 import { type Membership, NO_MEMBERS } from "../../../../src/core/entries/cluster-members.ts";
 import { type Entry, pointAfter } from "../../../../src/core/entries/entry.ts";
@@ -382,7 +382,7 @@ describe("a peer that is removed", () => {
   });
 
   test("and does not know it disrupts nothing: no term rises, no leader is deposed (4.2.3)", () => {
-    const cluster = new Cluster(4);
+    const cluster = new RaftCluster(4);
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
     const first = cluster.leader();
     if (first === null) throw new Error("no leader");

@@ -2,7 +2,7 @@
 // new round, so it need not repeat timeout-now.
 
 import { expect, test } from "vitest";
-import { Cluster } from "../../../../sim/fuzzers/raft/cluster.ts";
+import { RaftCluster } from "../../../../sim/fuzzers/raft/cluster.ts";
 import { WatchedRaft } from "../../../../sim/fuzzers/raft/watched-raft.ts";
 import { after, millis } from "../../../../src/core/base/ids.ts";
 
@@ -12,7 +12,7 @@ test("a successor that was added in this round is told once in it", () => {
     electionTimeoutMax: millis(300),
     commitNoticeDelay: millis(10),
   };
-  const cluster = new Cluster(1, 0, options, 1, WatchedRaft);
+  const cluster = new RaftCluster(1, 0, options, 1, WatchedRaft);
   const leader = cluster.node("n1");
   const sent = () => {
     cluster.take(leader);

@@ -1,6 +1,6 @@
 // Leadership transfers (thesis, 3.10) complete or fail in time, and no proposal is lost.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../../../sim/fuzzers/raft/cluster.ts";
+import { RaftCluster } from "../../../../sim/fuzzers/raft/cluster.ts";
 import type { Instant } from "../../../../src/core/base/ids.ts";
 import {
   appendRequest,
@@ -286,7 +286,7 @@ describe("a voter that has a live leader", () => {
 test.each([3, 5])(
   "leadership goes round among %i servers, and every proposal is committed",
   (size) => {
-    const cluster = new Cluster(size);
+    const cluster = new RaftCluster(size);
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
     for (let round = 0; round < 2 * size; round++) {
       const from = cluster.leader();

@@ -1,7 +1,7 @@
 // One test for each claim in section 5 of "In Search of an Understandable Consensus Algorithm"
 // (extended version). The test's name is the claim. claims.md lists all claims.
 import { describe, expect, test } from "vitest";
-import { Cluster, type ClusterNode as Node } from "../../../../sim/fuzzers/raft/cluster.ts";
+import { type ClusterNode as Node, RaftCluster } from "../../../../sim/fuzzers/raft/cluster.ts";
 import type { Instant, Micros } from "../../../../src/core/base/ids.ts";
 import type { RaftMessage } from "../../../../src/core/raft/protocol.ts";
 import {
@@ -247,7 +247,7 @@ describe("section 5.2: leader election", () => {
   });
 
   test("a split vote is resolved by the next election, in a later term", () => {
-    const cluster = new Cluster(4);
+    const cluster = new RaftCluster(4);
     const [one, two, three, four] = cluster.nodes as [Node, Node, Node, Node];
     const everythingIsWritten = () => {
       for (const node of cluster.nodes) {
@@ -494,7 +494,7 @@ describe("section 5.5: crashes of followers and candidates", () => {
   });
 
   test("a follower that was down for long gets everything by retries alone", () => {
-    const cluster = new Cluster(3);
+    const cluster = new RaftCluster(3);
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
     const leader = cluster.leader() as Node;
     const away = cluster.nodes.find((node) => node !== leader) as Node;
@@ -522,7 +522,7 @@ describe("section 5.6: timing", () => {
   });
 
   test("a server that receives nothing for longer than any timeout costs time, not safety", () => {
-    const cluster = new Cluster(3);
+    const cluster = new RaftCluster(3);
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
     const leader = cluster.leader() as Node;
     cluster.propose(leader);

@@ -1,11 +1,11 @@
 // A unit is the least that can run alone and kill a mutant: a test, or a part of a seed.
 
 import type { FuzzerName } from "../../../../sim/plan/plan.ts";
-import type { Profile } from "../../../../sim/plan/profiles.ts";
+import type { FaultProfile } from "../../../../sim/plan/profiles.ts";
 
 /** The cluster of a seed and each of its fuzzers are independent. */
 export type Unit =
-  | { readonly part: "cluster" | FuzzerName; readonly profile: Profile; readonly seed: string }
+  | { readonly part: "cluster" | FuzzerName; readonly profile: FaultProfile; readonly seed: string }
   | { readonly part: "test"; readonly file: string; readonly title: string };
 
 export function nameUnit(unit: Unit): string {
