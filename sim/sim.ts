@@ -63,6 +63,17 @@ export {
 export { type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
 export { AppFailure } from "./tools/app/story/app-failure.ts";
 export { assertPlan } from "./tools/assert-plan.ts";
+export {
+  checkLinearizable,
+  type LinearizabilityOptions,
+  type LinearizabilityReport,
+} from "./tools/linearizability/check.ts";
+export {
+  type HistoryRecorder,
+  type HistoryRecorderOptions,
+  recordHistory,
+} from "./tools/linearizability/history.ts";
+export type { RecordedCall, SequentialModel } from "./tools/linearizability/model.ts";
 export { runPlan, runPlanAsync } from "./tools/plan-runs.ts";
 export type {
   Process,

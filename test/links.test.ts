@@ -5,9 +5,9 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 
-const WRITTEN_PAGES_MAX = 40;
+const WRITTEN_PAGES_MAX = 41;
 /** As `wc -w` counts them, with code and the bars of tables. */
-const WRITTEN_WORDS_MAX = 48_600;
+const WRITTEN_WORDS_MAX = 49_300;
 
 const FOLDERS = [
   "bench",

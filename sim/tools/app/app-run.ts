@@ -119,11 +119,12 @@ export async function runApp(
     );
     await sleep(START_MS);
     failure = await supervisor.run(app, plan.faults, settings.limitMs, describeRealResources);
+    // The checks take real time, and no virtual time.
+    endSpinWatch();
+    failure ??= supervisor.histories.check(strikes.struck.size > 0 || supervisor.hasScriptedFaults);
     if (machines !== null && failure === null) {
       // The machines of followers get the last records with the next heartbeat.
       await sleep(2 * clusterPlan.options.heartbeatIntervalMs);
-      // The check repeats all records in no virtual time.
-      endSpinWatch();
       const cause = machines.check();
       if (cause !== null) failure = { code: "machine", cause };
     } else if (failure?.code === "threw") {

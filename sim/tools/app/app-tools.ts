@@ -5,6 +5,8 @@ import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { EmbeddedNode } from "../../../src/embedded/embedded-node.ts";
 import type { SimulatedCluster } from "../../scripts/scripted-cluster.ts";
 import type { Until } from "../../scripts/waits.ts";
+import type { HistoryRecorder, HistoryRecorderOptions } from "../linearizability/history.ts";
+import type { SequentialModel } from "../linearizability/model.ts";
 import type { KafkaOptions } from "./runtime/kafka-sockets.ts";
 
 export interface AppTools<M extends StateMachine = StateMachine> {
@@ -42,6 +44,11 @@ export interface AppTools<M extends StateMachine = StateMachine> {
    * so call this again. Its `machine` needs the option `machine`.
    */
   embed(name: string): Promise<EmbeddedNode<M>>;
+  /** Records calls. When the program has ended, they must be linearizable for this model. */
+  history<State, Input, Result>(
+    model: SequentialModel<State, Input, Result>,
+    options?: HistoryRecorderOptions,
+  ): HistoryRecorder<Input, Result>;
   /** Adds a line to the story of the run. */
   log(text: string): void;
   /** Resolves when the last fault of the plan is over. */

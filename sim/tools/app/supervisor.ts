@@ -9,6 +9,7 @@ import {
 } from "../../scripts/scripted-cluster.ts";
 import { NeverReached, Waits } from "../../scripts/waits.ts";
 import type { World } from "../../world.ts";
+import { AppHistories } from "./app-histories.ts";
 import type { AppMachines } from "./app-machines.ts";
 import type { AppFault } from "./app-plan.ts";
 import type { App, AppTools } from "./app-tools.ts";
@@ -25,7 +26,8 @@ export type AppBreakage =
   | { readonly code: "never-reached"; readonly cause: NeverReached }
   /** `spins`: the program has computed for too long in real time, so another run may differ. */
   | { readonly code: "never-ends"; readonly cause: string; readonly spins?: boolean }
-  | { readonly code: "violation" | "machine"; readonly cause: string };
+  | { readonly code: "not-linearizable"; readonly cause: string; readonly svg: string | null }
+  | { readonly code: "violation" | "machine" | "unknown"; readonly cause: string };
 
 interface Service {
   readonly name: string;
@@ -67,6 +69,7 @@ class WatchedPromise extends Promise<void> {
 export class AppSupervisor implements ProcessEvents {
   readonly strikes: AppStrikes;
   readonly embedded: EmbeddedNodes;
+  readonly histories: AppHistories;
   /** The program has a script, which needs the nodes that it expects. */
   usesCluster = false;
   /** The program ended while a fault of the plan held one of its processes. */
@@ -102,6 +105,7 @@ export class AppSupervisor implements ProcessEvents {
     this.#machines = machines;
     this.#environment = environment;
     this.#story = story;
+    this.histories = new AppHistories(story);
     const describeState = () => describeStatuses(world.nodes);
     this.#waits = new Waits(environment.loop, describeState, () => CURRENT.getStore());
     const tell = (line: string): void => {
@@ -205,6 +209,7 @@ export class AppSupervisor implements ProcessEvents {
         return this.#machines.caughtUp(this.#world.nodes, this.#waits.until);
       },
       embed: (name) => this.embedded.embed(name, CURRENT.getStore()) as Promise<never>,
+      history: (model, options) => this.histories.record(model, options),
       until: this.#waits.until,
       healed,
       kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),

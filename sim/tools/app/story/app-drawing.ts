@@ -15,6 +15,11 @@ import { laneOf } from "./process-lane.ts";
 
 const shifted = (at: Instant): Instant => Math.max(0, at - START_MS * 1000) as Instant;
 
+/** The calls that contradict each other take milliseconds, so they get a picture of their own. */
+export function historyPictureFile(file: string): string {
+  return `${file.replace(/\.svg$/, "")}.history.svg`;
+}
+
 /** The calls of a program are not in the run's history, so appends are counted at the nodes. */
 export class AppDrawing extends DrawingRecorder {
   readonly #appends = new Set<RequestId>();
@@ -55,6 +60,8 @@ export class AppDrawing extends DrawingRecorder {
     );
     mkdirSync(path.dirname(file), { recursive: true });
     writeFileSync(file, drawingOf(this, shown, name, title, lanes));
+    if (failure?.code === "not-linearizable" && failure.svg !== null)
+      writeFileSync(historyPictureFile(file), failure.svg);
   }
 
   /** Adds a phase to the row of faults, if a fault has begun or ended it. */

@@ -4,6 +4,7 @@ import { inspect } from "node:util";
 import { type AppOptions, replayCallOf } from "../app-options.ts";
 import { type AppPlan, isTimer, regressionPlanOf } from "../app-plan.ts";
 import type { AppOutcome } from "../app-run.ts";
+import { historyPictureFile } from "./app-drawing.ts";
 
 /** Of a long story, the message has this many lines from each end, and the faults in between. */
 const END_LINES = 60;
@@ -30,6 +31,8 @@ export class AppFailure extends Error {
     | "violation"
     | "not-deterministic"
     | "machine"
+    | "not-linearizable"
+    | "unknown"
     | "proves-nothing";
   readonly story: readonly string[];
   /** Pass it to `simulateApp` to get the same run. Null if the error was made by other code. */
@@ -70,7 +73,10 @@ export function failureOf(
       : [],
   );
   const shown = [...shortened(lines, new Set(headlines)), ...timers];
-  const replay = { plan, call, lines: shown, draw: options.draw, run };
+  const { draw: file } = options;
+  const draw =
+    file && code === "not-linearizable" ? `${file} and ${historyPictureFile(file)}` : file;
+  const replay = { plan, call, lines: shown, draw, run };
   return new AppFailure(plan.seed, lines, code, cause, replay);
 }
 
