@@ -76,6 +76,8 @@ export {
 export type { RecordedCall, SequentialModel } from "./tools/linearizability/model.ts";
 export { runPlan, runPlanAsync } from "./tools/plan-runs.ts";
 export type {
+  ClientJob,
+  ClientStep,
   Process,
   ProcessEvent,
   ProcessOutput,

@@ -46,7 +46,6 @@ const EXITS = { pass: 0, safety: 1, liveness: 2, crash: 3, unknown: 4 } as const
 const FIRST_ROWS = 20;
 const LAST_ROWS = 30;
 const SHRINK_RUNS_MAX = 2000;
-const SHRINK_MS_MAX = 30_000;
 
 /** Runs the command line of a protocol. Returns the exit code. */
 export async function simulate(
@@ -117,9 +116,8 @@ async function show(
   return EXITS[report.verdict];
 }
 
-function summaryOf({ seed, verdict, violation }: ProtocolReport): string {
-  if (verdict === "unknown")
-    return `UNKNOWN seed ${seed}: no fault has struck, so the run proves nothing`;
+function summaryOf({ seed, verdict, violation, doubt }: ProtocolReport): string {
+  if (verdict === "unknown") return `UNKNOWN seed ${seed}: ${doubt}`;
   if (violation === null) return `PASS seed ${seed}`;
   const at = (violation.atMs / 1000).toFixed(3);
   return `FAIL seed ${seed}: ${verdict}, after ${at} s: ${violation.what}`;
@@ -135,6 +133,7 @@ async function search(
   const progress = new Progress();
   const end = options.from + options.seeds;
   const seen = { faults: 0, events: 0, answers: 0 };
+  const undecided: ProtocolReport[] = [];
   const stepped: ProtocolObserver["stepped"] = (_, { kind }) => {
     if (kind !== "start") seen.events++;
   };
@@ -144,9 +143,10 @@ async function search(
     const report = runProtocol(protocol, plan, [{ stepped }]);
     seen.faults += plan.mishaps.length - report.missed.length;
     seen.answers += report.calls.filter(({ answeredAt }) => answeredAt !== null).length;
+    if (report.verdict === "unknown") undecided.push(report);
     if (report.violation === null) continue;
     progress.end();
-    print(summaryOf(report));
+    print(summaryOf(report).split("\n")[0] as string);
     const small = shrinkProtocolPlan(protocol, plan);
     writeFileSync(options.out, encodeBriefly(small));
     const counts = `${plural(small.mishaps.length, "fault")}, ${plural(small.operations.length, "client")}`;
@@ -163,6 +163,17 @@ async function search(
     print(`UNKNOWN ${plural(options.seeds, "seed")}: ${why}, so the search proves nothing`);
     return EXITS.unknown;
   }
+  if (undecided[0] !== undefined) {
+    print(summaryOf(undecided[0]));
+    print(`UNKNOWN ${undecided.length} of ${plural(options.seeds, "seed")}; the others pass`);
+    return EXITS.unknown;
+  }
+  if (protocol.model !== undefined && seen.answers === 0) {
+    print(
+      `UNKNOWN ${plural(options.seeds, "seed")}: no request was answered, so the model has checked nothing`,
+    );
+    return EXITS.unknown;
+  }
   // Some protocols take requests only as prompts, and never answer.
   const checksAnswers = `${protocol.invariant} ${protocol.atEnd}`.includes("answer");
   if (checksAnswers && seen.answers === 0)
@@ -175,8 +186,7 @@ async function search(
 export function shrinkProtocolPlan(protocol: AnyProtocol, plan: Plan): Plan {
   const { verdict } = runSilently(protocol, plan);
   if (verdict === "pass") return plan;
-  const endsAt = performance.now() + SHRINK_MS_MAX;
-  const budget = { runsMax: SHRINK_RUNS_MAX, isOver: () => performance.now() > endsAt };
+  const budget = { runsMax: SHRINK_RUNS_MAX, isOver: () => false };
   const stillFails = (smaller: Plan): number | null => {
     // The protocol decides how many processes it needs.
     if (smaller.nodes !== plan.nodes) return null;

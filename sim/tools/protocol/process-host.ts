@@ -16,6 +16,7 @@ import type { Instant, LinkId, NodeId, OpId, Position } from "../../../src/core/
 import type { Network } from "../../../src/core/ports/network.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import { addressOf, type ServerParts, SimServer } from "../../world/server.ts";
+import { EarlierReplies } from "./earlier-replies.ts";
 import type { Process, ProcessEvent, ProcessOutput } from "./protocol.ts";
 import { decodeValues, encodeValue } from "./stored-values.ts";
 
@@ -73,6 +74,7 @@ export class ProcessHost extends SimServer {
   readonly #links = new Map<NodeId, Link>();
   /** The peer of each link that was accepted. */
   readonly #callers = new Map<LinkId, NodeId>();
+  readonly #earlierReplies = new EarlierReplies();
   #nextLink = 1;
   #nextOperation = 0;
   readonly #done = new Map<OpId, (result: DiskResult) => void>();
@@ -134,6 +136,7 @@ export class ProcessHost extends SimServer {
     this.#events = [];
     this.#links.clear();
     this.#callers.clear();
+    this.#earlierReplies.endLife();
     this.#done.clear();
     this.#nextOperation = 0;
     this.#rungDeadline = null;
@@ -289,8 +292,13 @@ export class ProcessHost extends SimServer {
   #send(to: NodeId, message: unknown): void {
     const payload = encode(message);
     const frame = new Uint8Array(CHECKSUM_BYTES + payload.length);
-    viewOf(frame).setUint32(0, crc32c(payload));
+    const checksum = crc32c(payload);
+    viewOf(frame).setUint32(0, checksum);
     frame.set(payload, CHECKSUM_BYTES);
+    const replies = this.#earlierReplies.sent(to, checksum);
+    if (this.#parts.network.profile.duplicatePerMille > 0)
+      for (const reply of replies)
+        this.#happens({ kind: "message", from: to, message: decode(reply) });
     const link = this.#linkTo(to);
     if (link.waiting === null) this.#network?.send(link.id, [frame]);
     else if (link.waiting.length < WAITING_MAX) link.waiting.push(freeze(frame));
@@ -323,6 +331,7 @@ export class ProcessHost extends SimServer {
     const payload = frame.subarray(CHECKSUM_BYTES);
     // Drops frames that were corrupted on the way, as TLS would.
     if (crc32c(payload) !== viewOf(frame).getUint32(0)) return;
+    this.#earlierReplies.received(from, payload as FrozenBytes);
     this.#happens({ kind: "message", from, message: decode(payload) });
   }
 }

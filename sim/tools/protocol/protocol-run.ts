@@ -15,21 +15,33 @@ import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import { nameOf } from "../../world/server.ts";
 import { SimNetwork } from "../../world/sim-network.ts";
 import { Timeline } from "../../world/timeline.ts";
+import { checkLinearizable } from "../linearizability/check.ts";
+import { checkModel } from "../linearizability/model.ts";
 import { checkPlan, isProven } from "../plan-proof.ts";
 import { warnOfWeakTest } from "../warnings.ts";
 import { type HostParts, ProcessHost, type ProcessWitness } from "./process-host.ts";
-import type { Process, Protocol, ProtocolCall, ProtocolView } from "./protocol.ts";
+import type {
+  ClientJob,
+  ClientStep,
+  Process,
+  Protocol,
+  ProtocolCall,
+  ProtocolView,
+} from "./protocol.ts";
+import { ProtocolClients } from "./protocol-clients.ts";
 
 /** A run of a protocol. Equal plans give equal reports. */
 export interface ProtocolReport {
   readonly seed: string;
   /**
    * "safety": the invariant did not hold. "liveness": something was missing at the end. "unknown": no
-   * fault of a written plan has struck.
+   * fault of a written plan has struck, or the check of the `model` has run out of its budget.
    */
   readonly verdict: "pass" | "safety" | "liveness" | "crash" | "unknown";
   /** What was wrong, and when in milliseconds; null if the run passed. */
   readonly violation: { readonly what: string; readonly atMs: number } | null;
+  /** Why the verdict is "unknown". */
+  readonly doubt?: string;
   /** 16 hex digits over all events. */
   readonly digest: string;
   readonly steps: number;
@@ -47,17 +59,20 @@ export interface ProtocolObserver extends Partial<ProcessWitness> {
   healed?(): void;
 }
 
+type RunEnding = Pick<ProtocolReport, "verdict" | "violation" | "doubt">;
+
 /** After the last fault, and before `atEnd` is called. */
 const SETTLE_MICROS = 10_000_000;
+const PASS: RunEnding = { verdict: "pass", violation: null };
 const FIELDS: readonly (keyof Protocol)[] = [
   "processes",
   "process",
   "request",
+  "model",
   "invariant",
   "atEnd",
   "describe",
 ];
-const CLIENT_DELAY_MICROS = 300;
 
 // biome-ignore lint/suspicious/noExplicitAny: a protocol of any messages can run
 export type AnyProtocol = Protocol<any, any, any, any>;
@@ -70,6 +85,11 @@ export function runProtocol(
 ): ProtocolReport {
   checkPlan(plan);
   if (protocol.constructor === Object) refuseUnknown("a protocol", protocol, FIELDS);
+  if (!(protocol.invariant ?? protocol.model ?? protocol.atEnd))
+    throw new TypeError(
+      "a protocol needs an `invariant`, a `model` or `atEnd`, or nothing is checked",
+    );
+  if (protocol.model !== undefined) checkModel(protocol.model);
   if (plan.nodes !== protocol.processes)
     warnOfWeakTest(
       `the protocol has ${protocol.processes} processes, but its plan runs ${plan.nodes}`,
@@ -78,7 +98,7 @@ export function runProtocol(
   if (report.verdict !== "pass") return report;
   return isProven(plan, (fault) => !report.missed.includes(fault))
     ? report
-    : { ...report, verdict: "unknown" };
+    : { ...report, verdict: "unknown", doubt: "no fault has struck, so the run proves nothing" };
 }
 
 /** As `runProtocol`, without its checks and warnings. Shrinking tries many plans that prove nothing. */
@@ -97,7 +117,6 @@ export function runSilently(
 
 export class ProtocolRun {
   readonly hosts: readonly ProcessHost[];
-  readonly calls: ProtocolCall[] = [];
   readonly #protocol: AnyProtocol;
   readonly plan: Plan;
   readonly #timeline = new Timeline();
@@ -106,16 +125,14 @@ export class ProtocolRun {
   readonly #network: SimNetwork;
   readonly #mishaps: CommonFaults;
   readonly #armed = new ArmedCrashes();
-  readonly #random: () => number;
+  readonly #clients: ProtocolClients;
   readonly #memory = new Map<unknown, unknown>();
   /** The faults that have struck. A crash at a disk operation is known by its `effect`. */
   readonly #struck = new Set<object>();
-  #asked = 0;
   #steps = 0;
-  #isHealed = false;
   /** The process that answered last. Faults of a plan that concern the leader strike it. */
   #busiest = 0;
-  #failure: Pick<ProtocolReport, "verdict" | "violation"> | null = null;
+  #failure: RunEnding | null = null;
 
   constructor(protocol: AnyProtocol, plan: Plan, observers: readonly ProtocolObserver[]) {
     const prng = new Prng(plan.seed);
@@ -129,7 +146,7 @@ export class ProtocolRun {
       (_from, _to, _lane, frame) => this.#digest.mixBytes(frame),
     );
     const clients = prng.fork("clients");
-    this.#random = () => clients.below(2 ** 30) / 2 ** 30;
+    const random = () => clients.below(2 ** 30) / 2 ** 30;
     const parts: HostParts = {
       plan,
       timeline: this.#timeline,
@@ -141,6 +158,12 @@ export class ProtocolRun {
       witness: this.#witness(),
     };
     this.hosts = parts.names.map((_, place) => new ProcessHost(place, parts));
+    this.#clients = new ProtocolClients({
+      timeline: this.#timeline,
+      hosts: this.hosts,
+      makeJob: (nth) => protocol.request?.(nth, random) as ClientStep | ClientJob,
+      asked: (id, call) => this.#notify("asked", id, call),
+    });
     for (const { address, name } of this.hosts) this.#network.reuse(address, name);
     const find = (target: FaultTarget) => this.#find(target);
     this.#mishaps = new CommonFaults(this.#timeline, this.#network, this.hosts, find, {
@@ -152,6 +175,10 @@ export class ProtocolRun {
   /** Microseconds since the run began. */
   get now(): Instant {
     return this.#timeline.now;
+  }
+
+  get calls(): readonly ProtocolCall[] {
+    return this.#clients.calls;
   }
 
   get nodes(): readonly ProcessHost[] {
@@ -172,12 +199,12 @@ export class ProtocolRun {
         this.#crashed(error);
       }
     }
-    const { verdict, violation } = this.#failure ?? { verdict: "pass", violation: null };
+    const ending = this.#failure ?? PASS;
     const [digest, steps] = [this.#digest.toString(), this.#steps];
     const missed = this.plan.mishaps.filter(
       (fault) => !this.#struck.has((fault.kind === "crash" && fault.effect) || fault),
     );
-    return { seed: this.plan.seed, verdict, violation, digest, steps, missed, calls: this.calls };
+    return { seed: this.plan.seed, ...ending, digest, steps, missed, calls: this.calls };
   }
 
   view(): ProtocolView<Process> {
@@ -197,10 +224,10 @@ export class ProtocolRun {
     for (const fault of mishaps)
       if (fault.atMs < healAtMs) this.#timeline.at(fault.atMs * 1000, () => this.#strike(fault));
     for (const operation of operations) {
-      if (operation.kind !== "append") continue;
-      const { atMs, times, everyMs } = operation;
+      if (operation.kind !== "append" || this.#protocol.request === undefined) continue;
+      const { client, atMs, times, everyMs } = operation;
       for (let nth = 0; nth < times; nth++)
-        this.#timeline.at((atMs + nth * everyMs) * 1000, () => this.#ask());
+        this.#timeline.at((atMs + nth * everyMs) * 1000, () => this.#clients.begin(client));
     }
     this.#timeline.at(healAtMs * 1000, () => this.#heal());
   }
@@ -234,16 +261,18 @@ export class ProtocolRun {
 
   /** Ends all faults. From here on the processes have to reach what `atEnd` asks for. */
   #heal(): void {
-    this.#isHealed = true;
+    this.#clients.stop();
     this.#armed.disarm();
     this.#mishaps.endAll();
     this.#network.calm();
     for (const host of this.hosts) host.maybeStart();
     this.#notify("healed");
     this.#timeline.after(SETTLE_MICROS, () => {
-      const what = this.#protocol.atEnd?.(this.view()) ?? null;
+      const ending = this.#checkCalls();
+      const what =
+        ending.verdict === "safety" ? null : (this.#protocol.atEnd?.(this.view()) ?? null);
       if (what !== null) this.#fail("liveness", what);
-      this.#failure ??= { verdict: "pass", violation: null };
+      this.#failure ??= ending;
     });
   }
 
@@ -254,26 +283,26 @@ export class ProtocolRun {
 
   // ---- clients ----
 
-  #ask(): void {
-    if (this.#isHealed || this.#protocol.request === undefined) return;
-    const id = this.#asked++;
-    const { to, request } = this.#protocol.request(id, this.#random);
-    const host = this.hosts.find(({ name }) => name === to);
-    if (host === undefined) throw new Error(`request ${id} is for ${to}, which does not exist`);
-    const askedAt = this.now / 1000;
-    const call: ProtocolCall = { to, request, askedAt, answer: null, answeredAt: null };
-    this.calls.push(call);
-    this.#notify("asked", id, call);
-    this.#timeline.after(CLIENT_DELAY_MICROS, () => host.ask(id, request));
+  #answered(id: number, answer: unknown): void {
+    const { to } = this.#clients.answered(id, answer);
+    this.#busiest = this.hosts.findIndex(({ name }) => name === to);
   }
 
-  #answered(id: number, answer: unknown): void {
-    const call = this.calls[id];
-    if (call === undefined) throw new Error(`nobody asked request ${id}, which was answered`);
-    this.#busiest = this.hosts.findIndex(({ name }) => name === call.to);
-    if (call.answeredAt !== null) return;
-    call.answer = answer;
-    call.answeredAt = this.now / 1000;
+  /** A search notices if no run gets an answer, so a single run may have none. */
+  #checkCalls(): RunEnding {
+    const { model } = this.#protocol;
+    if (model === undefined || this.calls.every(({ answeredAt }) => answeredAt === null))
+      return PASS;
+    const history = this.calls.map(({ client, request, askedAt, answeredAt, answer }) => ({
+      client,
+      input: request,
+      start: askedAt,
+      ...(answeredAt !== null && { end: answeredAt, result: answer }),
+    }));
+    const { verdict, explanation } = checkLinearizable(model, history);
+    if (verdict === "pass") return PASS;
+    if (verdict === "unknown") return { verdict, violation: null, doubt: explanation };
+    return { verdict: "safety", violation: { what: explanation, atMs: this.now / 1000 } };
   }
 
   // ---- what happened ----
@@ -298,7 +327,7 @@ export class ProtocolRun {
     this.#digest.mixText(event.kind);
     this.#digest.mixCount(this.now);
     this.#notify("stepped", ...step);
-    const what = this.#protocol.invariant(this.view());
+    const what = this.#protocol.invariant?.(this.view()) ?? null;
     if (what !== null) this.#fail("safety", what);
   }
 

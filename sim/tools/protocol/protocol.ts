@@ -4,6 +4,8 @@
 // that happens to it is an event, and everything that it does is an output. So a run depends only
 // on its plan, and every failure can be repeated.
 
+import type { SequentialModel } from "../linearizability/model.ts";
+
 /** Random numbers from 0 up to, not including, 1. They are drawn from the seed of the plan. */
 export type Random = () => number;
 
@@ -52,8 +54,25 @@ export interface Process<Message = unknown, Request = unknown, Answer = unknown>
   readonly deadline?: number | null;
 }
 
+/** A request of a client, and the process that gets it. */
+export interface ClientStep<Request = unknown> {
+  readonly to: string;
+  readonly request: Request;
+  /** How long a `yield` waits for the answer. Default 1,000. */
+  readonly timeoutMs?: number;
+}
+
+/** What a client does if it waits for answers. Each `yield` gives the answer, or undefined after its timeout. */
+export type ClientJob<Request = unknown, Answer = unknown> = Generator<
+  ClientStep<Request> | { readonly sleepMs: number },
+  void,
+  Answer | undefined
+>;
+
 /** What a client asked, and what it got. */
 export interface ProtocolCall<Request = unknown, Answer = unknown> {
+  /** Its number in the plan. */
+  readonly client: number;
   readonly to: string;
   readonly request: Request;
   /** In milliseconds of the run. */
@@ -86,10 +105,15 @@ export interface Protocol<
   readonly processes: number;
   /** Makes the process for one life. */
   process(name: string): P;
-  /** The `nth` request of the clients, from 0, and its process. Absent: there are no clients. */
-  request?(nth: number, random: Random): { readonly to: string; readonly request: Request };
+  /**
+   * The `nth` job of the clients, from 0: one request, or a generator that yields requests and acts on
+   * their answers. Absent: there are no clients.
+   */
+  request?(nth: number, random: Random): ClientStep<Request> | ClientJob<Request, Answer>;
+  /** At the end of a run, the requests and their answers must be linearizable for this model. */
+  readonly model?: SequentialModel<unknown, Request, Answer>;
   /** Called after every step: what is wrong, in a sentence; null if nothing is. */
-  invariant(view: ProtocolView<P, Request, Answer>): string | null;
+  invariant?(view: ProtocolView<P, Request, Answer>): string | null;
   /** Called 10 seconds after all faults have ended: what is still missing; null if nothing is. */
   atEnd?(view: ProtocolView<P, Request, Answer>): string | null;
   /** The state of a process in a few words, for rows and pictures. */

@@ -166,8 +166,8 @@ test.each([
 
 // Each of those tests has a timeout of its own.
 test("the tests of the pages on testing pass", { timeout: 600_000 }, async () => {
-  const text = ["docs/test/testing.md", "docs/test/testing-examples.md"]
-    .map((page) => readFileSync(path.join(repository, page), "utf8"))
+  const text = ["testing", "testing-examples", "linearizability"]
+    .map((page) => readFileSync(path.join(repository, `docs/test/${page}.md`), "utf8"))
     .join("\n");
   for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {
     // A whole sweep takes half a minute, so it runs only with more effort.

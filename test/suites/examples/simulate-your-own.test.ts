@@ -9,7 +9,7 @@ import { withSeed } from "../../effort.ts";
 import { repository, useFolder } from "../e2e/program.ts";
 
 const page = readFileSync(path.join(repository, "docs/test/simulate-your-own.md"), "utf8");
-const [program = "", corrected = "", property = ""] = [
+const [program = "", corrected = "", , property = ""] = [
   ...page.matchAll(/```js\n([\s\S]*?)```/g),
 ].map((match) => match[1]);
 // Inside the repository, where "cairnlog/sim" is this very package.
