@@ -103,7 +103,10 @@ export const PROPERTIES = {
     "A worker begins a record only after the earlier ones of its partition or key are finished.",
   "retried-when-due": "A retry waits for its delay, and the handler sees the original record.",
   "record-ends": "A worker commits a record only when it is done or a dead letter, and not twice.",
-  "outage-spares": "An outage of a worker's database sets at most ten records aside.",
+  "outage-spares":
+    "An outage of a worker's database sets only ten records aside, and one for each doubling pause.",
+  "named-outage-spares":
+    "A record whose error names an outage becomes no dead letter, whatever else succeeds.",
   "gate-holds": "A worker begins no call while it is paused, or above its rate limit.",
   "table-true": "A table shows committed values, none older than what it has waited for.",
   "table-tells": "A table tells its listeners of every change.",

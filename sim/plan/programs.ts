@@ -138,6 +138,12 @@ export const program = z.discriminatedUnion("kind", [
     /** The database goes down at this call of the handler, counted from 1. */
     downAtCall: z.int().min(1).default(1),
     outageMs: count.default(2500),
+    /** Whether the handler's error says that the database cannot be reached. */
+    isOutageNamed: z.boolean().default(false),
+    /** Every such record needs no database, which makes the outage partial. 0 for none. */
+    ignoresEvery: count.default(0),
+    /** Healthy records behind the run of bad ones. The worker then has its default patience. */
+    recordsBehind: count.default(0),
   }),
   /** Tables of a compacted topic of their own. Each time a writer changes some of its `keys`. */
   z.strictObject({

@@ -2,9 +2,11 @@
 // The worker is also paused now and then. Afterwards it gets a run of bad records. The calls and the log must
 // show that:
 //
-// - the outage has set at most ten healthy records aside, and the worker has finished all others by itself;
+// - errors that name the outage have made no dead letter, even if some records need no database;
+// - other errors have set at most ten healthy records aside, and one more for each pause that doubles;
+// - the worker has finished all other records by itself;
 // - no call began during a pause, or above the rate limit;
-// - the bad records have become dead letters once the patience was over.
+// - the bad records have become dead letters. Healthy ones behind them have not waited for the patience.
 
 import type { CairnClient, RunningWorker, TopicRecord } from "../../src/client/client.ts";
 import { retryTopicName } from "../../src/client/workers/retry-topics.ts";
@@ -15,7 +17,9 @@ import { createOwnTopic, repeat, report } from "./schedule.ts";
 
 /** The manual's promise. It is not imported, so that a change of the product's limit fails. */
 const ASIDE_MAX = 10;
+const FIRST_PAUSE_MS = 1000;
 const RATE_PERIOD_MS = 100;
+const DOWN = "the database is down";
 const POLL_MS = 100;
 /** The patience is this much longer than the outage. */
 const SPARE_MS = 500;
@@ -39,7 +43,7 @@ export class WorkerOutage {
 
   async run(): Promise<void> {
     const environment = this.#environment;
-    const { atMs, partitions, records, badRecords } = this.#planned;
+    const { atMs, partitions, records, badRecords, recordsBehind } = this.#planned;
     await sleep(atMs);
     const client = environment.connect({ attemptTimeoutMs: 500 });
     if (await createOwnTopic(environment, client, this.#jobs, { partitions })) {
@@ -52,6 +56,7 @@ export class WorkerOutage {
         await this.#awaitEnds(worker);
         this.#checkAside();
         await this.#append(client, "bad", badRecords);
+        await this.#append(client, "behind", recordsBehind);
         await this.#awaitEnds(worker);
         stop.abort();
       };
@@ -77,7 +82,8 @@ export class WorkerOutage {
       retryDelaysMs,
       backoffMs: 10,
       deadLetter: this.#dead,
-      outagePatienceMs: outageMs + SPARE_MS,
+      // With records behind the bad ones, the run ends in time only if they need not wait for that hour.
+      outagePatienceMs: this.#planned.recordsBehind > 0 ? 3_600_000 : outageMs + SPARE_MS,
       rateLimit: { calls: rateCalls, perMs: RATE_PERIOD_MS },
       sessionTimeoutMs: 3000,
       signal,
@@ -86,12 +92,13 @@ export class WorkerOutage {
 
   /** The database is needed when a call begins. A call that has got past that may take a while. */
   async #handle(record: TopicRecord): Promise<void> {
-    const { downAtCall, outageMs, workMs } = this.#planned;
+    const { downAtCall, outageMs, workMs, isOutageNamed, ignoresEvery } = this.#planned;
     const nowMs = performance.now();
     this.#checkGate(nowMs);
     if (this.#callsMs.push(nowMs) === downAtCall) this.#downAtMs = nowMs;
-    if (nowMs >= this.#downAtMs && nowMs < this.#downAtMs + outageMs)
-      throw new Error("the database is down");
+    const isIgnored = Number(record.text().split(" ")[1]) % ignoresEvery === 1;
+    if (nowMs >= this.#downAtMs && nowMs < this.#downAtMs + outageMs && !isIgnored)
+      throw new Error(DOWN, isOutageNamed ? { cause: { code: "ECONNREFUSED" } } : {});
     if (record.text().startsWith("bad")) throw new Error("the record is bad");
     await sleep(this.#environment.prng.below(workMs + 1));
     this.#done.add(record.text());
@@ -137,11 +144,28 @@ export class WorkerOutage {
   }
 
   #checkAside(): void {
+    const { outageMs, isOutageNamed } = this.#planned;
+    const outage = () =>
+      `the database of ${this.#jobs} was down from ${describeInstant(this.#downAtMs * 1000)} to ${describeInstant((this.#downAtMs + outageMs) * 1000)}`;
+    if (isOutageNamed) {
+      const letters = this.#environment.stage.history
+        .loggedRecords(this.#dead)
+        .filter(({ headers }) =>
+          headers.some(({ value }) => Buffer.from(value).toString() === `Error: ${DOWN}`),
+        );
+      const but = `${letters.length} healthy records became dead letters`;
+      if (letters.length > 0) report(this.#environment, "named-outage-spares", outage(), but);
+      return;
+    }
     const copies = [this.#dead, ...this.#retryTopics].flatMap((name) => this.#logged(name));
     const { size } = new Set(copies.map(({ text }) => text));
-    if (size <= ASIDE_MAX) return;
-    const outage = `the database of ${this.#jobs} was down from ${describeInstant(this.#downAtMs * 1000)} to ${describeInstant((this.#downAtMs + this.#planned.outageMs) * 1000)}`;
-    report(this.#environment, "outage-spares", outage, `${size} healthy records were set aside`);
+    if (size > ASIDE_MAX + Math.floor(Math.log2(outageMs / FIRST_PAUSE_MS + 1)))
+      report(
+        this.#environment,
+        "outage-spares",
+        outage(),
+        `${size} healthy records were set aside`,
+      );
   }
 
   #checkGate(nowMs: number): void {

@@ -27,4 +27,4 @@ export type {
   TopicRecord,
   TopicSettings,
 } from "../client/client.ts";
-export { CairnClient, CairnError, connect } from "../client/client.ts";
+export { CairnClient, CairnError, connect, RetryLater } from "../client/client.ts";

@@ -1,6 +1,6 @@
 // Makes one attempt at a record, and decides what follows: the record is finished, is tried again
 // after a pause, moves to a retry topic, becomes a dead letter, or stops the worker. outage-watch.ts
-// may hold a record back from the last three.
+// and lost-dependencies.ts may hold a record back from the last three.
 
 import { AsyncResource } from "node:async_hooks";
 import { isThenable } from "../arguments.ts";
@@ -13,8 +13,10 @@ import type { MemberClock } from "../groups/member-ports.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { inRecordSpan } from "../record-traces.ts";
 import type { CallLock } from "./call-lock.ts";
-import { errorText, isMissingRight } from "./error-texts.ts";
+import { findRetryLater, findUnreachable, isMissingRight } from "./error-kinds.ts";
+import { errorText } from "./error-texts.ts";
 import { HandlerCall, type HandlerFailure } from "./handler-call.ts";
+import type { LostDependencies } from "./lost-dependencies.ts";
 import { type CallStart, FailureHistory, type OutageWatch } from "./outage-watch.ts";
 import type { PartitionRunner } from "./partition-runner.ts";
 import type { RetryTopics } from "./retry-topics.ts";
@@ -32,6 +34,7 @@ export interface AttemptParts {
   readonly retries: RetryTopics | null;
   readonly lock: CallLock;
   readonly outages: OutageWatch;
+  readonly dependencies: LostDependencies;
   readonly status: WorkerStatus;
   readonly stop: AbortSignal;
   fail(error: unknown): void;
@@ -42,9 +45,16 @@ type Outcome = Parameters<PartitionRunner["settle"]>[1];
 /** A record that waits for `later` needs no slot. */
 type Result = Outcome | { readonly later: Promise<Outcome> };
 
+/** Whose fault a failure is. A `cause` names a dependency that cannot be reached. */
+type Blame = "record" | "unknown" | { readonly cause: unknown };
+
 /** What has happened to a record in this process. */
 interface RetryCounts {
+  /** Its quick retries. They start again after an outage. */
   failures: number;
+  allFailures: number;
+  /** How often it was held. */
+  holds: number;
   interruptions: number;
   readonly history: FailureHistory;
 }
@@ -62,8 +72,14 @@ interface Attempt {
 
 const HANDLER_FAILED = "CAIRN_HANDLER_FAILED";
 const BACKOFF_MS_MAX = 30_000;
-/** The pause before a held record is retried. Meanwhile other calls may show whether the handler works. */
-const HOLD_MS = 1000;
+/**
+ * The pause before a held record is retried, which grows by a quarter each time. Meanwhile other calls may
+ * show whether the handler works.
+ */
+const HOLD_MS_MIN = 1000;
+const HOLD_MS_MAX = 5000;
+/** A record that has more retries than this is held for its dependency before they are over. */
+const BLIP_FAILURES_MAX = 3;
 /**
  * A handler can itself cause the loss of its partition, for example by blocking the event loop. So a
  * record fails after this many more interrupted calls than `retries`.
@@ -94,10 +110,11 @@ export class Attempts {
 
   /** Never rejects. */
   async make(runner: PartitionRunner, record: LogRecord): Promise<Result> {
-    const { lock, clock, outages, status } = this.#parts;
+    const { lock, clock, outages, dependencies, status } = this.#parts;
     const { crashes } = runner;
+    const start = outages.begin();
     try {
-      const attempt = this.#prepare(runner, record);
+      const attempt = this.#prepare(runner, record, start);
       const refused = this.#maybeRefuse(attempt);
       if (refused !== null) return refused;
       const { offset, original, counts } = attempt;
@@ -118,14 +135,17 @@ export class Attempts {
       lock.release();
       if (failure !== null || attempt.call.mayHaveQuit) return await this.#failed(attempt, failure);
       status.count("done");
-      outages.succeeded(attempt.start, counts.history);
+      outages.succeeded(start, counts.history);
+      dependencies.succeeded(counts);
       return this.#finished(attempt);
     } catch (error) {
       return this.#stopWith(error);
+    } finally {
+      outages.ended(start);
     }
   }
 
-  #prepare(runner: PartitionRunner, record: LogRecord): Attempt {
+  #prepare(runner: PartitionRunner, record: LogRecord, start: CallStart): Attempt {
     const { clock, batchTimeoutMs, retries, outages } = this.#parts;
     const [{ id, topic, partition }, { offset }] = [runner.place, record];
     const original = retries?.originalOf(topic, record) ?? {
@@ -138,6 +158,8 @@ export class Attempts {
     };
     const counts = this.#retryCounts.get(id)?.get(offset) ?? {
       failures: 0,
+      allFailures: 0,
+      holds: 0,
       interruptions: 0,
       history: new FailureHistory(),
     };
@@ -150,7 +172,7 @@ export class Attempts {
       attempt: original.attempts + counts.failures + 1,
     };
     const delivery = withLost(facts, () => call.lost);
-    return { runner, offset, original, counts, start: outages.begin(id), call, delivery };
+    return { runner, offset, original, counts, start, call, delivery };
   }
 
   /** Moves a record that must not run. Null if it may. */
@@ -225,7 +247,8 @@ export class Attempts {
     return decoded === undefined ? handle(record) : decoded.then(handle, markInvalid);
   }
 
-  #finished({ runner, offset }: Attempt, outcome: Outcome = "finished"): Outcome {
+  #finished({ runner, offset, counts }: Attempt, outcome: Outcome = "finished"): Outcome {
+    this.#parts.dependencies.release(counts);
     this.#retryCounts.get(runner.place.id)?.delete(offset);
     return outcome;
   }
@@ -236,8 +259,8 @@ export class Attempts {
   }
 
   async #failed(attempt: Attempt, failure: HandlerFailure | null): Promise<Result> {
-    const { policy, retries, outages, status, stop } = this.#parts;
-    const { runner, offset, original, counts, call, delivery } = attempt;
+    const { dependencies, status, stop } = this.#parts;
+    const { runner, offset, counts, call, delivery } = attempt;
     const { batch, place } = runner;
     if (batch.isFinished(offset)) {
       // A transaction has committed the record. Another attempt would double its effect.
@@ -255,20 +278,59 @@ export class Attempts {
       return "left";
     }
     const { error } = failure;
+    const later = findRetryLater(error);
+    if (later !== undefined) {
+      dependencies.release(counts);
+      return { later: retryAfter(runner, later.delayMs) };
+    }
     this.#report(error, delivery);
     // Every record would fail in the same way.
     if (isMissingRight(error)) throw error;
-    if (!(await this.#isRetryable(call, error))) return this.#giveUp(attempt, error);
+    const blame = await this.#blame(call, error);
+    if (blame === "record") return this.#giveUp(attempt, error);
+    return this.#retryOrSetAside(attempt, error, blame);
+  }
+
+  /** Finds out what an error says. The program's word counts before the default rule. */
+  async #blame(call: HandlerCall, error: unknown): Promise<Blame> {
+    if (invalid.has(error as object)) return "record";
+    const { policy } = this.#parts;
+    const ask = (name: "isOutage" | "isRetryable") => {
+      const answer = policy[name]?.(error);
+      return isThenable(answer) ? call.inTime(name, answer) : answer;
+    };
+    const cause = findUnreachable(error);
+    if (policy.isOutage !== undefined && (await ask("isOutage"))) return { cause: cause ?? error };
+    if (!((await ask("isRetryable")) ?? true)) return "record";
+    return policy.isOutage === undefined && cause !== undefined ? { cause } : "unknown";
+  }
+
+  #retryOrSetAside(attempt: Attempt, error: unknown, blame: Exclude<Blame, "record">): Result {
+    const { policy, retries, deadLetters, outages, dependencies } = this.#parts;
+    const { runner, original, counts, start } = attempt;
+    // A dependency that comes back may first fail in other ways, so the quick retries start again.
+    if (blame === "unknown" && dependencies.release(counts)) counts.failures = 0;
     this.#countFailure(attempt);
-    if (counts.failures < policy.retries && original.delays === 0)
-      return { later: this.#backOff(attempt) };
-    if (outages.holds(attempt.start, counts.history, error))
-      return { later: retryAfter(runner, HOLD_MS) };
+    const hasDelay = retries?.hasDelayFor(original) === true;
+    const isSpent = counts.failures >= policy.retries || original.delays > 0;
+    const awaitsDependency =
+      blame !== "unknown" &&
+      !hasDelay &&
+      (isSpent || counts.allFailures > BLIP_FAILURES_MAX) &&
+      dependencies.holds(counts, { ...blame, error, atMs: start.atMs }, runner.ending);
+    const stays = !isSpent || outages.holds(start, counts.history, error) || awaitsDependency;
+    // Without a place for the record, a turn would stop the worker.
+    const mayTakeTurn =
+      (isSpent || counts.allFailures > policy.retries) &&
+      (hasDelay || (deadLetters !== null && !awaitsDependency));
+    if (stays && !(mayTakeTurn && outages.takeTurn()))
+      return { later: isSpent ? hold(attempt) : this.#backOff(attempt) };
     if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
     return this.#postpone(retries, attempt, error, false);
   }
 
   #countFailure({ start, counts, delivery: { topic, partition, offset } }: Attempt): void {
+    counts.allFailures++;
     this.#parts.outages.failed(start, counts.history, `${topic}/${partition}@${offset}`);
   }
 
@@ -277,12 +339,6 @@ export class Attempts {
     const retry = { ...original, attempts: delivery.attempt, wasPoison };
     const claim = () => this.#claim(runner, offset);
     return this.#moved(attempt, "delayed", retries.postpone(runner.batch, claim, retry, error));
-  }
-
-  async #isRetryable(call: HandlerCall, error: unknown): Promise<boolean> {
-    if (invalid.has(error as object)) return false;
-    const answer = this.#parts.policy.isRetryable?.(error);
-    return (isThenable(answer) ? await call.inTime("isRetryable", answer) : answer) ?? true;
   }
 
   #report(error: unknown, delivery: Delivery): void {
@@ -321,17 +377,28 @@ export class Attempts {
     const { backoffMs } = this.#parts.policy;
     const verdict = this.#parts.outages.awaitVerdict(start, counts.history, runner.ending);
     const doubledMs = backoffMs * 2 ** Math.min(counts.failures++, 30);
-    return retryAfter(runner, Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX)), verdict);
+    const ms = Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX));
+    return retryAfter(runner, withJitter(ms), verdict);
   }
 }
 
-/** Waits for up to `ms`, and for `verdict`. Jitter keeps records from retrying in step. */
+function hold({ runner, counts }: Attempt): Promise<Outcome> {
+  const ms = Math.min(HOLD_MS_MIN * 1.25 ** counts.holds++, HOLD_MS_MAX);
+  return retryAfter(runner, withJitter(ms));
+}
+
+/** Shortens a pause a little, so that records do not retry in step. */
+function withJitter(ms: number): number {
+  return ms * (1 - Math.random() / 4);
+}
+
+/** Waits for `ms`, and for `verdict`. */
 async function retryAfter(
   runner: PartitionRunner,
   ms: number,
   verdict: Promise<void> | null = null,
 ): Promise<Outcome> {
-  await runner.pause(Math.max(1, ms * (1 - Math.random() / 4)));
+  await runner.pause(Math.max(1, ms));
   if (verdict !== null) await verdict;
   return runner.ending.aborted ? "left" : "again";
 }

@@ -2,7 +2,6 @@
 // only `code` is kept: those of HTTP clients hold requests with their credentials.
 
 import { inspect } from "node:util";
-import { CairnError } from "../errors.ts";
 
 /** With the other headers of a dead letter, these stay below DEAD_HEADERS_BYTES_MAX. */
 const BYTES_MAX = { error: 3000, causes: 4000, stack: 8000, message: 300, code: 100 };
@@ -33,11 +32,9 @@ export function stackText(error: unknown): string | undefined {
   return joined(stacks, "\nCaused by: ", BYTES_MAX.stack);
 }
 
-/** Whether the cluster has refused the program itself, also if the program has wrapped that error. */
-export function isMissingRight(error: unknown): boolean {
-  const isRefusal = (each: unknown) =>
-    each instanceof CairnError && ["permission-denied", "unauthenticated"].includes(each.code);
-  return [error, ...causesOf(error)].some((each) => orElse(() => isRefusal(each), false));
+/** Returns the error itself or its first cause that matches. */
+export function findInCauses(error: unknown, matches: (each: unknown) => boolean): unknown {
+  return [error, ...causesOf(error)].find((each) => orElse(() => matches(each), false));
 }
 
 /** A long message would leave no room for the frames. */

@@ -100,7 +100,8 @@ export class HandlerCall {
         reject(error);
       };
       const abandon = (limit: string) => {
-        const error = new CairnError("deadline-exceeded", `${what} has not ended within ${limit}`);
+        const message = `${what} has not ended within ${limit}`;
+        const error = new CairnError("deadline-exceeded", message, { facts: { abandoned: what } });
         this.#mayClaim = false;
         this.overrun = Promise.allSettled([promise]).then(([late]) => {
           this.overrun = null;

@@ -1,13 +1,16 @@
-// A circuit breaker that tells an outage from a bad record. A record that has used up its retries
+// A circuit breaker that tells an outage from bad records by counting, for errors that do not say which
+// it is. lost-dependencies.ts holds the records whose error does. A record that has used up its retries
 // counts as bad if:
 //
 // - it has failed again after another call succeeded, so the handler can work; or
 // - few different records have failed since the last success; or
-// - nothing has succeeded for `outagePatienceMs`, in the worker or in the record's partition.
+// - nothing has succeeded for `outagePatienceMs`; or
+// - it has the *turn*: while nothing succeeds, one record is set aside after each pause, which doubles.
+//   That gets past a short run of bad records, and costs few letters in a real outage.
 //
-// Otherwise it is *held*, and tried again. If that fails too, the worker is in an outage, and gate.ts
-// lets one call begin at a time. A success proves only that the handler worked when the call began: a
-// slow call may have used the database before it went down.
+// Otherwise it is *held*, and tried again. If that fails too, and no slower call is still running, the
+// worker is in an outage, and gate.ts lets one call begin at a time. A success proves only that the handler
+// worked when the call began: a slow call may have used the database before it went down.
 //
 // Until it is known which it is (the *verdict*), only a few of many failing records get quick retries.
 // The others still get their first call, because a success after a run of bad records blames only those
@@ -23,17 +26,22 @@ import type { MemberClock } from "../groups/member-ports.ts";
 /** The most records that are set aside before an outage is detected. */
 export const ASIDE_MAX = 10;
 /** Failures with a longer pause between them are unrelated. */
-const RELATED_MS = 600_000;
+export const RELATED_MS = 600_000;
+/** The pause before the first turn. */
+const TURN_PAUSE_MS = 1000;
 /** The pause between two probes is a quarter of the outage so far, within these bounds. */
 const PROBE_PAUSE_MS_MIN = 100;
 const PROBE_PAUSE_MS_MAX = 5000;
 /** The longest wait for a verdict. The records that are retried may never bring one. */
 const VERDICT_MS_MAX = 5000;
 
+export interface Outage {
+  /** The failure that has begun it. */
+  readonly error: unknown;
+}
+
 /** What was known when a call began. */
 export interface CallStart {
-  /** The partition's id. */
-  readonly partition: number;
   readonly tick: number;
   readonly provenTick: number;
   readonly atMs: number;
@@ -59,13 +67,14 @@ interface Streak {
 /** A period in which records were held and none succeeded. */
 interface Wait {
   readonly sinceMs: number;
-  failedMs: number;
+  turnAtMs: number;
+  turnPauseMs: number;
 }
 
 export class OutageWatch {
   readonly #clock: MemberClock;
   readonly #patienceMs: number;
-  readonly #changed: (outage: { readonly error: unknown } | null) => void;
+  readonly #changed: (outage: Outage | null) => void;
   #tick = 0;
   /** When the last success ended, and the latest time at which a successful call began. */
   #succeededTick = 0;
@@ -78,21 +87,14 @@ export class OutageWatch {
   #excusedTick = 0;
   #heldTick = 0;
   #wait: Wait | null = null;
-  /**
-   * A separate wait for each partition id, so that rare successes elsewhere do not hold a run of bad
-   * records for ever.
-   */
-  readonly #partitionWaits = new Map<number, Wait>();
+  /** The calls that have not ended, oldest first. */
+  readonly #running = new Set<CallStart>();
   #outage: { readonly sinceMs: number; probeAtMs: number } | null = null;
   #outageEndTick = 0;
   /** Wakes the records that wait for a verdict. */
   readonly #waiting = new Set<() => void>();
 
-  constructor(
-    clock: MemberClock,
-    patienceMs: number,
-    changed: (outage: { readonly error: unknown } | null) => void,
-  ) {
+  constructor(clock: MemberClock, patienceMs: number, changed: (outage: Outage | null) => void) {
     this.#clock = clock;
     this.#patienceMs = patienceMs;
     this.#changed = changed;
@@ -103,8 +105,15 @@ export class OutageWatch {
     return this.#outage?.probeAtMs ?? null;
   }
 
-  begin(partition: number): CallStart {
-    return { partition, tick: ++this.#tick, provenTick: this.#provenTick, atMs: this.#clock.now() };
+  /** Must be followed by `ended`. */
+  begin(): CallStart {
+    const call = { tick: ++this.#tick, provenTick: this.#provenTick, atMs: this.#clock.now() };
+    this.#running.add(call);
+    return call;
+  }
+
+  ended(call: CallStart): void {
+    this.#running.delete(call);
   }
 
   /** Whether the record last failed during or before an outage. Its retries then start again. */
@@ -118,7 +127,6 @@ export class OutageWatch {
     if (streak !== null) this.#excusedTick = Math.max(this.#excusedTick, streak.lastTick);
     this.#streak = null;
     this.#wait = null;
-    this.#partitionWaits.delete(call.partition);
     this.endOutage();
     this.#announceVerdict();
   }
@@ -136,11 +144,12 @@ export class OutageWatch {
       this.#streak.lastTick = tick;
       history.streak = this.#streak;
     }
-    for (const wait of this.#waitsFor(call)) wait.failedMs = nowMs;
     if (this.#outage === null) return;
     const pauseMs = Math.max(PROBE_PAUSE_MS_MIN, (nowMs - this.#outage.sinceMs) / 4);
-    this.#outage.probeAtMs = nowMs + Math.min(pauseMs, PROBE_PAUSE_MS_MAX);
-    if (this.#isPatienceOver(call)) this.endOutage();
+    const turnMs = (this.#wait?.turnAtMs ?? 0) - nowMs;
+    this.#outage.probeAtMs =
+      nowMs + Math.min(pauseMs, PROBE_PAUSE_MS_MAX, turnMs > 0 ? Math.ceil(turnMs) : Infinity);
+    if (this.#isPatienceOver()) this.endOutage();
   }
 
   /**
@@ -154,7 +163,7 @@ export class OutageWatch {
   ): Promise<void> | null {
     const { streak } = history;
     if (streak?.lastTick !== history.lastTick || this.#outage !== null) return null;
-    if (call.provenTick > history.firstTick || this.#isPatienceOver(call)) return null;
+    if (call.provenTick > history.firstTick || this.#isPatienceOver()) return null;
     if (streak.samples.size <= ASIDE_MAX) streak.samples.add(history);
     if (streak.samples.has(history)) return null;
     return untilAborted([ending], (wake) => {
@@ -174,17 +183,26 @@ export class OutageWatch {
     const isDoubtful = this.#heldTick > call.tick || this.#outageEndTick > call.tick;
     if (!isDoubtful && !this.#haveManyFailedSince(this.#provenTick)) return false;
     const nowMs = this.#clock.now();
-    this.#wait ??= { sinceMs: nowMs, failedMs: nowMs };
-    this.#partitionWaits.getOrInsert(call.partition, { ...this.#wait });
-    if (this.#isPatienceOver(call)) return false;
+    this.#wait ??= beginWait(nowMs);
+    if (this.#isPatienceOver()) return false;
     const isHeldAgain = history.heldTick > this.#succeededTick;
     history.heldTick = ++this.#tick;
     this.#heldTick = history.heldTick;
-    if (isHeldAgain && this.#outage === null) {
+    if (isHeldAgain && this.#outage === null && !this.#hasSlowerCallThan(call)) {
       this.#outage = { sinceMs: nowMs, probeAtMs: nowMs };
       this.#changed({ error });
       this.#announceVerdict();
     }
+    return true;
+  }
+
+  /** Whether a record may be set aside although nothing succeeds. The next probe then follows at once. */
+  takeTurn(): boolean {
+    const [wait, nowMs] = [this.#wait, this.#clock.now()];
+    if (wait === null || nowMs < wait.turnAtMs) return false;
+    wait.turnPauseMs *= 2;
+    wait.turnAtMs = nowMs + wait.turnPauseMs;
+    if (this.#outage !== null) this.#outage.probeAtMs = nowMs;
     return true;
   }
 
@@ -204,27 +222,26 @@ export class OutageWatch {
     return this.#recent.size > ASIDE_MAX && (this.#recent.values().next().value as number) > tick;
   }
 
-  #waitsFor({ partition }: CallStart): Wait[] {
-    return [this.#wait, this.#partitionWaits.get(partition)].filter((wait) => wait != null);
+  #hasSlowerCallThan({ tick }: CallStart): boolean {
+    return (this.#running.values().next().value?.tick ?? Infinity) < tick;
   }
 
-  #isPatienceOver(call: CallStart): boolean {
-    const nowMs = this.#clock.now();
-    return this.#waitsFor(call).some(({ sinceMs }) => nowMs - sinceMs >= this.#patienceMs);
+  #isPatienceOver(): boolean {
+    return this.#wait !== null && this.#clock.now() - this.#wait.sinceMs >= this.#patienceMs;
   }
 
   /**
    * Forgets failures older than RELATED_MS, so a bad record is again a lone one, and an outage gets its
    * full patience.
    */
-  #forgetUnrelated({ partition, atMs }: CallStart): void {
-    const isOld = (failedMs = Infinity) => atMs - failedMs > RELATED_MS;
-    if (isOld(this.#partitionWaits.get(partition)?.failedMs))
-      this.#partitionWaits.delete(partition);
-    if (!isOld(this.#failedMs)) return;
-    this.#partitionWaits.clear();
+  #forgetUnrelated({ atMs }: CallStart): void {
+    if (atMs - this.#failedMs <= RELATED_MS) return;
     // A pause in the middle of an outage does not end it.
     if (this.#outage === null) this.#recent.clear();
-    this.#wait = this.#outage === null ? null : { sinceMs: atMs, failedMs: atMs };
+    this.#wait = this.#outage === null ? null : beginWait(atMs);
   }
+}
+
+function beginWait(sinceMs: number): Wait {
+  return { sinceMs, turnAtMs: sinceMs + TURN_PAUSE_MS, turnPauseMs: TURN_PAUSE_MS };
 }

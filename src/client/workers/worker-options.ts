@@ -34,7 +34,7 @@ export interface Delivery {
 
 /**
  * Handles one record, and may be async. Returning finishes the record, and throwing fails the
- * attempt.
+ * attempt, unless the error is a `RetryLater`.
  */
 export type Handler<Item> = (record: Item, delivery: Delivery) => unknown;
 
@@ -70,11 +70,17 @@ export interface WorkOptions extends ConsumeOptions {
    */
   readonly retryDelaysMs?: readonly number[];
   /**
-   * If more than ten different records fail and none succeeds, the worker assumes an outage, and sets
-   * no more aside. After this time it takes them for bad records. May be Infinity, or 0 to assume no
-   * outages. Default 3,600,000.
+   * How long the worker holds records back in an outage. After this time it takes them for bad
+   * records. May be Infinity, or 0 to assume no outages. Default 3,600,000.
    */
   readonly outagePatienceMs?: number;
+  /**
+   * Return true for an error that says that a dependency cannot be reached. Its record becomes no dead
+   * letter within `outagePatienceMs`, whatever else succeeds. Default: the error or one of its causes
+   * is a failed connection, such as ECONNREFUSED, or says that Cairn is unavailable. If this function
+   * throws, `work` rejects.
+   */
+  readonly isOutage?: (error: unknown) => boolean | PromiseLike<boolean>;
   /** Limits the calls of this worker. Other processes of the group have their own limit. Default: none. */
   readonly rateLimit?: RateLimit;
   /**
@@ -139,6 +145,7 @@ export interface WorkPolicy {
   readonly backoffMs: number;
   readonly outagePatienceMs: number;
   readonly rateLimit: RateLimit | undefined;
+  readonly isOutage: WorkOptions["isOutage"];
   readonly isRetryable: WorkOptions["isRetryable"];
   readonly deadLetter: string | undefined;
   readonly onError: WorkOptions["onError"];
@@ -155,6 +162,7 @@ export const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   "backoffMs",
   "outagePatienceMs",
   "rateLimit",
+  "isOutage",
   "isRetryable",
   "deadLetter",
   "onError",
@@ -193,6 +201,7 @@ export function workPolicy(options: WorkOptions): WorkPolicy {
     backoffMs: count("work: backoffMs", backoffMs),
     outagePatienceMs: limit("work: outagePatienceMs", outagePatienceMs),
     rateLimit: checkRateLimit(options.rateLimit ?? undefined),
+    isOutage: maybeFunction("work: isOutage", options.isOutage),
     isRetryable: maybeFunction("work: isRetryable", options.isRetryable),
     deadLetter: deadLetter === null ? undefined : topicName("work: deadLetter", deadLetter),
     onError: maybeFunction("work: onError", options.onError),

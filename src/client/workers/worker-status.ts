@@ -2,10 +2,11 @@
 // metrics of OpenTelemetry, if the program has an SDK.
 
 import { type Attributes, type Counter, metrics, type UpDownCounter } from "@opentelemetry/api";
+import type { Outage } from "./outage-watch.ts";
 
 /**
- * What a worker is doing. In an "outage", different records keep failing and none succeeds, so it makes
- * one call at a time and sets no record aside. A worker that is paused in an outage is "paused".
+ * What a worker is doing. In an "outage" it holds failing records back, because their error says that a
+ * dependency is out of reach, or because many fail and none succeeds. A worker that is paused in an outage is "paused".
  */
 export type WorkerState = "running" | "paused" | "outage" | "stopped";
 
@@ -32,7 +33,8 @@ export class WorkerStatus {
   readonly #byOutcome: Readonly<Record<keyof WorkerCounts, Attributes>>;
   #state: WorkerState = "running";
   #isPaused = false;
-  #outage: { readonly error: unknown } | null = null;
+  /** An error may name an outage, and counting may find one. */
+  readonly #outages: Record<"named" | "counted", Outage | null> = { named: null, counted: null };
 
   constructor(group: string) {
     const meter = metrics.getMeter("cairnlog");
@@ -71,13 +73,17 @@ export class WorkerStatus {
     this.#update();
   }
 
-  setOutage(outage: { readonly error: unknown } | null): void {
-    this.#outage = outage;
+  setOutage(kind: "named" | "counted", outage: Outage | null): void {
+    this.#outages[kind] = outage;
     this.#update();
   }
 
   stopped(): void {
     this.#enter("stopped");
+  }
+
+  get #outage(): Outage | null {
+    return this.#outages.named ?? this.#outages.counted;
   }
 
   #update(): void {

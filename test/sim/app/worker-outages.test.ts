@@ -10,11 +10,22 @@ import type {
   WorkerState,
   WorkOptions,
 } from "../../../src/client/client.ts";
+import { CairnError, RetryLater } from "../../../src/client/client.ts";
 import { alone, deadLetters, fill, numbers, until, warnings } from "./worker-tools.ts";
 
 const MINUTE_MS = 60_000;
 const BY_KEY = { order: "key", concurrency: 50 } as const;
 const QUIET = { deadLetter: "dead", onError: () => undefined };
+
+const refused = (address = "10.0.0.7:5432") =>
+  Object.assign(new Error(`connect ECONNREFUSED ${address}`), { code: "ECONNREFUSED" });
+/** As `fetch` reports it. */
+const wrapped = () => new TypeError("fetch failed", { cause: new AggregateError([refused()]) });
+const failWith = (error: () => unknown) => (_: Delivery, isUp: boolean) => {
+  if (!isUp) throw error();
+};
+/** Ten records, and one after each pause that doubles from a second. */
+const asideWithin = (ms: number) => 10 + Math.floor(Math.log2(ms / 1000 + 1));
 
 /** A worker whose handler needs a database, and fails at every record whose value is "bad". */
 class Service {
@@ -32,6 +43,7 @@ class Service {
       const { isUp } = this;
       this.calls++;
       if (record.text() === "bad") throw new RangeError("a bad record");
+      if (record.text() === "ignored") return;
       await work(delivery, isUp);
       if (!isUp) throw new Error("the database is down");
     };
@@ -65,7 +77,7 @@ test.each<[string, number, WorkOptions]>([
   ["no limit and no retries", 3, { order: "key", concurrency: Infinity, retries: 0 }],
   ["delayed retries", 3, { concurrency: 3, retryDelaysMs: [1000, MINUTE_MS] }],
   ["no dead letters", 3, { ...BY_KEY, deadLetter: undefined as never }],
-])("ten minutes without the database set at most ten records aside: %s", (_, partitions, options) =>
+])("ten minutes without the database set few records aside: %s", (_, partitions, options) =>
   alone(async (client) => {
     await fill(client, partitions, 3000 / partitions);
     const service = new Service(client, options, () => undefined);
@@ -73,12 +85,14 @@ test.each<[string, number, WorkOptions]>([
     await sleep(MINUTE_MS);
     const [callsBefore, { members }] = [service.calls, await client.group("g").describe()];
     await service.lose(9 * MINUTE_MS);
-    expect(service.calls - callsBefore).toBeLessThanOrEqual((9 * 60) / 5 + 1);
+    expect(service.calls - callsBefore).toBeLessThanOrEqual((9 * 60) / 5 + 12);
     expect([service.worker.state, service.worker.isReady]).toEqual(["outage", true]);
-    expect((await client.group("g").describe()).members).toEqual(members);
+    expect((await client.group("g").describe()).members).toEqual(
+      expect.arrayContaining([...members]),
+    );
     await service.finish(3000);
-    expect(service.worker.counts.dead).toBeLessThanOrEqual(10);
-    expect(service.worker.counts.delayed).toBeLessThanOrEqual(20);
+    expect(service.worker.counts.dead).toBeLessThanOrEqual(asideWithin(10 * MINUTE_MS));
+    expect(service.worker.counts.delayed).toBeLessThanOrEqual(10 + asideWithin(10 * MINUTE_MS));
     expect(service.states).toEqual(["outage", "running"]);
   })(),
 );
@@ -118,19 +132,19 @@ test(
 test.each<[string, (delivery: Delivery, isUp: boolean) => unknown]>([
   ["slow calls from before it succeed", ({ offset }, isUp) => isUp && sleep(100 * (offset % 50))],
   ["calls fail only after it has ended", ({ offset }, isUp) => sleep(isUp ? 5 : 20_000 + offset)],
-])("an outage sets at most ten records aside when %s", (_, work) =>
+])("an outage sets few records aside when %s", (_, work) =>
   alone(async (client) => {
     await fill(client, 1, 600);
     const service = new Service(client, { ...BY_KEY, retries: 0 }, work);
     await until(() => service.calls >= 50);
     await service.lose(30_000);
     await service.finish(600);
-    expect(service.aside).toBeLessThanOrEqual(10);
+    expect(service.aside).toBeLessThanOrEqual(asideWithin(30_000));
   })(),
 );
 
 test(
-  "a database that fails again soon after it is back costs no records",
+  "a database that fails again soon after it is back costs only the records of its pauses",
   alone(async (client) => {
     await fill(client, 1, 1000);
     const service = new Service(client, BY_KEY, (_, isUp) => isUp && sleep(200));
@@ -140,7 +154,8 @@ test(
       await until(() => service.worker.counts.done > done + 10);
     }
     await service.finish(1000);
-    expect([service.aside, service.states.length]).toEqual([0, 6]);
+    expect(service.aside).toBeLessThanOrEqual(3 * (asideWithin(MINUTE_MS) - 10));
+    expect(service.states).toHaveLength(6);
   }),
 );
 
@@ -150,10 +165,10 @@ test(
     await client.createTopic("jobs");
     const service = new Service(client, {});
     service.isUp = false;
-    for (const _ of numbers(20)) await Promise.all([append(client, "good", 1), sleep(30_000)]);
+    for (const _ of numbers(40)) await Promise.all([append(client, "good", 1), sleep(30_000)]);
     service.isUp = true;
-    await service.finish(20);
-    expect(service.aside).toBe(10);
+    await service.finish(40);
+    expect(service.aside).toBeLessThanOrEqual(asideWithin(20 * MINUTE_MS));
   }),
 );
 
@@ -166,7 +181,7 @@ test(
       client.transaction(
         async (tx) => {
           await tx.topic("out").append([{ value: `${consumes.partition}@${consumes.offset}` }]);
-          if (!isUp) throw new Error("the database is down");
+          if (!isUp) throw refused();
         },
         { consumes },
       ),
@@ -228,7 +243,7 @@ test(
     await append(client, "bad", 1000);
     const service = new Service(client, BY_KEY);
     await sleep(MINUTE_MS);
-    expect([service.worker.state, service.aside]).toEqual(["outage", 0]);
+    expect([service.worker.state, service.aside <= 6]).toEqual(["outage", true]);
     await append(client, "good", 1);
     await sleep(10_000);
     expect([service.worker.state, service.aside]).toEqual(["running", 1000]);
@@ -267,25 +282,178 @@ test(
     await append(client, "bad", 1000);
     const service = new Service(client, BY_KEY);
     await sleep(59 * MINUTE_MS);
-    expect(service.aside).toBe(0);
+    expect(service.aside).toBeLessThanOrEqual(12);
     await sleep(2 * MINUTE_MS);
     expect([(await deadLetters(client)).length, service.worker.state]).toEqual([1000, "running"]);
     await append(client, "good", 1);
     await service.finish(1001);
     await Promise.all([service.lose(MINUTE_MS), append(client, "good", 100)]);
     await service.finish(1101);
-    expect(service.aside).toBe(1000);
+    expect(service.aside).toBeLessThanOrEqual(1000 + asideWithin(MINUTE_MS));
+  }),
+);
+
+test.each<[string, number, WorkOptions]>([
+  ["one partition", 1, {}],
+  ["no retries", 1, { retries: 0 }],
+  ["three partitions", 3, {}],
+  ["fifteen partitions", 15, { concurrency: 4 }],
+])("fifteen bad records hold good ones up for less than a minute: %s", (_, partitions, options) =>
+  alone(async (client) => {
+    await client.createTopic("jobs", { partitions });
+    for (const partition of numbers(partitions)) {
+      await append(client, "bad", 15 / partitions, partition);
+      await append(client, "good", 2, partition);
+    }
+    const service = new Service(client, options);
+    await sleep(55_000);
+    expect(service.worker.counts).toMatchObject({ done: 2 * partitions, dead: 15 });
+  })(),
+);
+
+test(
+  "an hour in which every error says nothing costs about two dozen letters",
+  alone(async (client) => {
+    await fill(client, 1, 100);
+    const service = new Service(client, {});
+    await service.lose(59 * MINUTE_MS);
+    await service.finish(100);
+    expect(service.aside).toBe(21);
   }),
 );
 
 test(
-  "rare successes in another partition do not renew the patience for a run of bad records",
+  "no outage is reported while slower calls may still succeed",
   alone(async (client) => {
-    await client.createTopic("jobs", { partitions: 2 });
-    await append(client, "bad", 200, 0);
-    const service = new Service(client, { retries: 0, outagePatienceMs: MINUTE_MS });
-    for (const _ of numbers(3)) await Promise.all([append(client, "good", 1, 1), sleep(40_000)]);
-    expect(service.worker.counts).toMatchObject({ done: 3, dead: 200 });
+    await client.createTopic("jobs");
+    const records = numbers(60).map((n) => ({ value: n % 4 === 0 ? "bad" : "good" }));
+    await client.topic("jobs").append(records);
+    const service = new Service(client, BY_KEY, () => sleep(2 * MINUTE_MS));
+    await service.finish(60);
+    expect([service.aside, service.states]).toEqual([15, []]);
+  }),
+);
+
+test.each<[string, WorkOptions, () => unknown]>([
+  ["order by key", BY_KEY, refused],
+  ["one call at a time", {}, wrapped],
+  ["no retries", { ...BY_KEY, retries: 0 }, wrapped],
+  ["endless retries", { retries: Infinity }, refused],
+  ["delayed retries", { ...BY_KEY, retryDelaysMs: [1000] }, refused],
+  ["no dead letters", { deadLetter: undefined as never }, refused],
+  ["Cairn is down", BY_KEY, () => new CairnError("unreachable", "no server answers")],
+  [
+    "isOutage",
+    { ...BY_KEY, isOutage: async (e) => e === 503, isRetryable: () => false },
+    () => 503,
+  ],
+])("an error that names an outage costs no letter, whatever succeeds: %s", (_, options, error) =>
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    const records = numbers(100).map((n) => ({ value: n % 10 === 9 ? "ignored" : "good" }));
+    await client.topic("jobs").append(records);
+    const service = new Service(client, options, failWith(error));
+    service.isUp = false;
+    for (const _ of numbers(6)) await Promise.all([append(client, "ignored", 1), sleep(10_000)]);
+    service.isUp = true;
+    await service.finish(106);
+    expect([service.worker.counts.dead, service.worker.state]).toEqual([0, "running"]);
+    expect(service.states).toContain("outage");
+  })(),
+);
+
+test.each<[string, WorkOptions]>([
+  ["isOutage", { isOutage: () => false }],
+  ["isRetryable", { isRetryable: () => false }],
+  ["a patience of 0", { outagePatienceMs: 0 }],
+])("%s overrules the default rule", (_, options) =>
+  alone(async (client) => {
+    await fill(client, 1, 3);
+    const service = new Service(client, options, failWith(refused));
+    await service.lose(10_000);
+    expect([service.aside, service.states]).toEqual([3, []]);
+  })(),
+);
+
+test(
+  "a handler that times out names no outage",
+  alone(async (client) => {
+    await fill(client, 1, 1);
+    const service = new Service(client, { batchTimeoutMs: 1000 }, () => sleep(MINUTE_MS));
+    await sleep(10_000);
+    expect([service.aside, service.states]).toEqual([1, []]);
+  }),
+);
+
+test(
+  "a dependency that is gone for good costs one patience, and another one has its own",
+  alone(async (client) => {
+    await fill(client, 1, 20);
+    const options = { outagePatienceMs: MINUTE_MS };
+    const service = new Service(client, options, ({ offset }, isUp) => {
+      if (!isUp) throw refused();
+      if (offset < 20 && offset % 2 === 0) throw refused("192.0.2.1:443");
+    });
+    await sleep(MINUTE_MS);
+    expect([service.aside, service.worker.state]).toEqual([0, "outage"]);
+    await sleep(30_000);
+    expect(service.worker.counts).toMatchObject({ done: 10, dead: 10 });
+    await Promise.all([service.lose(50_000), append(client, "good", 5)]);
+    await service.finish(25);
+    expect(service.aside).toBe(10);
+  }),
+);
+
+test(
+  "a database that first answers with other errors when it is back costs no letter",
+  alone(async (client) => {
+    await client.createTopic("jobs");
+    await client.topic("jobs").append([{ value: "good" }, { value: "ignored" }]);
+    let starting = 2;
+    const service = new Service(client, BY_KEY, (_, isUp) => {
+      if (!isUp) throw refused();
+      if (starting-- > 0) throw new Error("the database is starting up");
+    });
+    await service.lose(10_000);
+    await service.finish(2);
+    expect(service.aside).toBe(0);
+  }),
+);
+
+test(
+  "RetryLater waits for its delay, keeps the order, and uses up no attempt",
+  alone(async (client) => {
+    await fill(client, 1, 2);
+    const calls: { offset: number; attempt: number; atMs: number }[] = [];
+    const service = new Service(client, { retries: 0 }, ({ offset, attempt }) => {
+      const nth = calls.push({ offset, attempt, atMs: performance.now() });
+      if (nth === 1) throw new Error("429", { cause: new RetryLater(new Date(Date.now() + 7000)) });
+      if (nth <= 12) throw new RetryLater(7000);
+    });
+    await service.finish(2);
+    expect(calls.map(({ offset, attempt }) => [offset, attempt])).toEqual([
+      ...Array(13).fill([0, 1]),
+      [1, 1],
+    ]);
+    for (const nth of numbers(12))
+      expect((calls[nth + 1]?.atMs ?? 0) - (calls[nth]?.atMs ?? 0)).toBeCloseTo(7000, -2);
+    expect([service.worker.counts.failed, service.aside, service.states]).toEqual([0, 0, []]);
+    for (const delay of [Number.NaN, -1, "soon", Infinity, new Date("soon")])
+      expect(() => new RetryLater(delay as number)).toThrow(/RetryLater: delay/);
+  }),
+);
+
+test(
+  "RetryLater delays no stop, and leaves its record to the next worker",
+  alone(async (client, stop) => {
+    await fill(client, 1, 1);
+    const first = new Service(client, { signal: stop.signal }, () => {
+      throw new RetryLater(1000 * MINUTE_MS);
+    });
+    await until(() => first.calls === 1);
+    stop.abort();
+    await first.worker;
+    await new Service(client, {}).finish(1);
   }),
 );
 
@@ -293,7 +461,11 @@ test(
   "a long pause in an outage uses up no patience",
   alone(async (client) => {
     await fill(client, 1, 100);
-    const service = new Service(client, { ...BY_KEY, outagePatienceMs: 5 * MINUTE_MS });
+    const service = new Service(
+      client,
+      { ...BY_KEY, outagePatienceMs: 5 * MINUTE_MS },
+      failWith(refused),
+    );
     service.isUp = false;
     await until(() => service.worker.state === "outage");
     service.worker.pause();
@@ -317,7 +489,7 @@ test(
     const warned = warnings("message");
     await fill(client, 2, 100);
     const options = { ...BY_KEY, onState: undefined as never, signal: stop.signal };
-    const first = new Service(client, options);
+    const first = new Service(client, options, failWith(refused));
     first.isUp = false;
     await until(() => first.worker.state === "outage");
     const second = new Service(connect(), BY_KEY);
@@ -326,6 +498,6 @@ test(
     await first.worker;
     await second.finish(200);
     expect([first.worker.state, first.aside + second.aside]).toEqual(["stopped", 0]);
-    expect(warned).toEqual([expect.stringMatching(/assumes an outage.*the database is down/)]);
+    expect(warned).toEqual([expect.stringMatching(/assumes an outage.*ECONNREFUSED/)]);
   }),
 );
