@@ -9,7 +9,11 @@ export function isAborted(signal: AbortSignal | null | undefined): boolean {
 }
 
 export function aborted(signal: AbortSignal, facts: CairnError["facts"] = {}): CairnError {
-  return new CairnError("cancelled", "aborted", { facts, cause: signal.reason });
+  const { reason: cause } = signal;
+  // `close` ends loops and transactions through their signals.
+  if (cause instanceof CairnError && cause.code === "closed")
+    return new CairnError("closed", cause.message, { facts });
+  return new CairnError("cancelled", "aborted", { facts, cause });
 }
 
 /** Whether it is the signal of `AbortSignal.timeout`, and its time is over. */

@@ -56,7 +56,9 @@ export type { ProfileOptions } from "./profile.ts";
 export type { ReadOptions } from "./reads/log-reads.ts";
 export type { LogRecord, ReadRecord } from "./reads/reader.ts";
 export type { AsyncCodec, Codec, Schema, TypedTopicOptions } from "./record-codecs.ts";
+export type { Frozen } from "./tables/frozen.ts";
 export type { Table, TableChange, TableOptions } from "./tables/table.ts";
+export type { TableState } from "./tables/table-copies.ts";
 export type {
   CreateTopicOptions,
   DescribeOptions,

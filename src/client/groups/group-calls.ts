@@ -18,6 +18,7 @@ import { type DeadLetters, openDeadLetters } from "../dead-letters/dead-letters.
 import { LetterCounter } from "../dead-letters/letter-count.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { leavable } from "../leavable.ts";
+import type { ClientTask } from "../open-tasks.ts";
 import { emitProcessWarning } from "../process-warning.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type TopicRecord, unknownPartition } from "../topics.ts";
@@ -25,7 +26,7 @@ import { type TypedRecord, TypedTopic } from "../typed-topic.ts";
 import { stopBeforeExit } from "../workers/exit-signals.ts";
 import { conflictsOf, warnOfConflict } from "../workers/option-conflicts.ts";
 import { RetryTopics } from "../workers/retry-topics.ts";
-import { Worker } from "../workers/worker.ts";
+import { Worker, type WorkerParts } from "../workers/worker.ts";
 import {
   type Handler,
   type RunningWorker,
@@ -34,6 +35,7 @@ import {
   workPolicy,
 } from "../workers/worker-options.ts";
 import { WorkerStatus } from "../workers/worker-status.ts";
+import { ClosableLoop } from "./closable-loop.ts";
 import {
   CONSUME_OPTIONS,
   type ConsumeOptions,
@@ -81,7 +83,8 @@ export class ConsumerGroup {
    * partition belongs to one of them at a time. The offsets of a batch are committed when the loop
    * asks for the next batch. If the loop is left before, or the process dies, the batch is given to
    * another one: a record may be processed twice, but is never skipped. To stop, abort `signal`:
-   * the current batch is finished and committed, and the loop throws "cancelled".
+   * the current batch is finished and committed, and the loop throws "cancelled". `close` does the same,
+   * with "closed".
    */
   consume<Source extends TopicName>(
     topics: readonly Source[],
@@ -96,16 +99,18 @@ export class ConsumerGroup {
     topics: readonly TopicName[],
     options: ConsumeOptions = {},
   ): AsyncGenerator<GroupBatch<unknown>, void, undefined> {
-    const begin = (signal: AbortSignal) => {
+    const loop = new ClosableLoop(this.#client.tasks);
+    const begin = (left: AbortSignal) => {
+      const signal = loop.begin(left);
       const given = { ...options, signal };
       const calls = new RemoteGroup(this.#client, this.name, "consume", given);
       if (!Array.isArray(topics)) throw wrong("consume: topics", "a list", topics);
       const { names, decoders } = sourcesOf("consume: topics", topics);
       void this.#warnOfMissing(names, signal);
       const clock = memberClock(this.#client.time);
-      return consumeGroup(calls, clock, this.name, names, given, decoders);
+      return consumeGroup(calls, clock, this.name, names, given, decoders, loop);
     };
-    return leavable(options, "consume", begin, CONSUME_OPTIONS);
+    return loop.markBody(leavable(options, "consume", begin, CONSUME_OPTIONS));
   }
 
   /**
@@ -135,9 +140,18 @@ export class ConsumerGroup {
   ): RunningWorker;
   work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): RunningWorker {
     const status = new WorkerStatus(this.name);
-    const ended = this.#client.workers
-      .run((stop) => this.#work(topics, handler, options ?? {}, status, stop))
-      .finally(() => status.stopped());
+    const [stop, givenUp] = [new AbortController(), new AbortController()];
+    const task: ClientTask = {
+      kind: "worker",
+      stop: () => stop.abort(),
+      giveUp: () => givenUp.abort(),
+    };
+    const removeTask = this.#client.tasks.add(task);
+    const control = { status, stop, givenUp: givenUp.signal, task };
+    const ended = this.#work(topics, handler, options ?? {}, control).finally(() => {
+      status.stopped();
+      removeTask();
+    });
     return Object.defineProperties(ended, {
       isReady: { get: () => status.isReady() },
       state: { get: () => status.state },
@@ -151,9 +165,10 @@ export class ConsumerGroup {
     topics: unknown,
     handler: Handler<never>,
     options: WorkOptions,
-    status: WorkerStatus,
-    stop: AbortController,
+    control: Pick<WorkerParts, "status" | "stop" | "givenUp" | "task">,
   ): Promise<void> {
+    this.#client.tasks.assertAdmits("worker");
+    const { status, stop } = control;
     const { name: group } = this;
     const { names, decoders } = sourcesOf("work: topics", [topics].flat());
     if (typeof handler !== "function") throw wrong("work: handler", "a function", handler);
@@ -197,8 +212,7 @@ export class ConsumerGroup {
       deadLetters,
       retries,
       lock: client.lock,
-      status,
-      stop,
+      ...control,
       handler: handler as Handler<unknown>,
       emitWarning: (code, what) => calls.emitWarning(code, what),
     });

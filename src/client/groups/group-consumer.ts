@@ -128,9 +128,11 @@ export async function* consumeGroup<Raw extends ReadRecord, Item extends { offse
   topics: readonly string[],
   options: ConsumeOptions = {},
   decoders: Decoders<Raw, Item> = new Map(),
+  loop?: { joined(member: GroupParticipant<Raw>): void },
 ): AsyncGenerator<GroupBatch<Raw | Item>, void, undefined> {
   const { recordsMax, ...terms } = termsOf("consume", group, topics, options);
   const member = new GroupParticipant(calls, clock, terms);
+  loop?.joined(member);
   try {
     for (;;) {
       const batch = await member.take(recordsMax, options.signal);

@@ -1,5 +1,7 @@
 // The rows of a table: for each key its value, and the place of the record that has set it.
 
+import { freezeDeeply, isObject } from "./frozen.ts";
+
 export interface LatestValue {
   readonly value: unknown;
   /** Why the key's latest record is invalid. The row then has no value. */
@@ -37,6 +39,8 @@ export class Rows {
   }
 
   set(given: unknown, row: LatestValue): void {
+    freezeDeeply(given);
+    freezeDeeply(row.value);
     const key = isObject(given) ? this.#objects.getOrInsert(this.#identify(given), given) : given;
     const previous = this.changed === null ? undefined : this.#byKey.get(key);
     this.#byKey.set(key, row);
@@ -70,8 +74,4 @@ export class Rows {
         this.changed?.(key, row, previous);
     }
   }
-}
-
-function isObject(key: unknown): key is object {
-  return typeof key === "object" && key !== null;
 }

@@ -16,6 +16,12 @@ import type { PartitionRange } from "./read-progress.ts";
 import type { RowListener, Rows } from "./rows.ts";
 import { type CopyPorts, isFinal, OUTDATED, TopicCopy } from "./topic-copy.ts";
 
+/**
+ * Whether a table follows its topic. It is "stale" while it loads again, and when it has not caught up
+ * for 15 s, for example because the cluster is out of reach. After "failed", every read throws.
+ */
+export type TableState = "current" | "stale" | "closed" | "failed";
+
 /** How a table uses the client. */
 export interface TablePorts {
   readonly topics: Topics;
@@ -73,6 +79,12 @@ export class TableCopies {
   get rows(): Rows {
     if (this.#failure !== null) throw errorFor(null, this.#failure.error);
     return (this.#shown as TopicCopy).rows;
+  }
+
+  get state(): TableState {
+    if (this.#failure !== null) return "failed";
+    if (this.#over.signal.aborted) return "closed";
+    return this.#shown?.isCurrent ? "current" : "stale";
   }
 
   /** Waits for the first load. Closes the table if that fails. */

@@ -9,7 +9,7 @@ import type { RecordCodecs } from "../record-codecs.ts";
 import { errorText } from "../workers/error-texts.ts";
 import type { PartitionRange } from "./read-progress.ts";
 import type { LatestValue, RowListener } from "./rows.ts";
-import { TableCopies, type TablePorts } from "./table-copies.ts";
+import { TableCopies, type TablePorts, type TableState } from "./table-copies.ts";
 
 /** The options of `client.table`. */
 export interface TableOptions {
@@ -52,12 +52,22 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
     this.#copies = copies;
   }
 
+  /** Whether it follows its topic. */
+  get state(): TableState {
+    return this.#copies.state;
+  }
+
+  /** Whether the state is "current". Use it for a readiness probe. */
+  get isReady(): boolean {
+    return this.state === "current";
+  }
+
   /** The number of keys. */
   get size(): number {
     return this.#copies.rows.all.size;
   }
 
-  /** The value of a key, or undefined. All readers get the same object, so do not modify it. */
+  /** The value of a key, or undefined. All readers get the same object, so it is frozen. Bytes cannot be: do not modify them. */
   get(key: Key): Value | undefined {
     const row = this.#copies.rows.get(key);
     return row && (readValue(row) as Value);

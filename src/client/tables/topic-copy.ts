@@ -31,6 +31,12 @@ export interface CopyPorts {
   readonly dropsInvalid: boolean;
 }
 
+/** A reading of both clocks. */
+interface Moment {
+  readonly ms: number;
+  readonly wallMs: number;
+}
+
 /** The reason with which an outdated copy ends. */
 export const OUTDATED: unique symbol = Symbol("outdated");
 
@@ -40,6 +46,8 @@ const ROUNDS_MAX = 4;
 /** How often the copy looks for new partitions, trims and settings. */
 const POLL_MS_MIN = 100;
 const POLL_MS_MAX = 5000;
+/** A copy is stale if it has not caught up for this long. That outlasts an election. */
+const STALE_MS = 3 * POLL_MS_MAX;
 
 export class TopicCopy {
   readonly rows: Rows;
@@ -56,13 +64,16 @@ export class TopicCopy {
   #starts: readonly number[] = [];
   #tombstoneMs: number | null = null;
   /** When the copy was last caught up. It has seen all tombstones that it needs from before then. */
-  #completeAt: { readonly ms: number; readonly wallMs: number };
+  #completeAt: Moment;
+  /** When it last reached the ends that the cluster had named. */
+  #syncedAt: Moment;
   #wake: () => void = () => undefined;
 
   constructor(ports: CopyPorts) {
     this.#ports = ports;
     this.rows = new Rows((key) => ports.codecs.identify(key));
     this.#completeAt = this.#now();
+    this.#syncedAt = this.#completeAt;
     this.#reader = ports.reads.open({
       ifTrimmed: () => "error",
       beyondEnd: () => this.end(OUTDATED),
@@ -74,6 +85,10 @@ export class TopicCopy {
   /** Aborted with OUTDATED, or with the error that ends the table. */
   get over(): AbortSignal {
     return this.#over.signal;
+  }
+
+  get isCurrent(): boolean {
+    return !this.over.aborted && this.#measureSince(this.#syncedAt) < STALE_MS;
   }
 
   end(reason: unknown): void {
@@ -132,6 +147,7 @@ export class TopicCopy {
       this.#reader.add({ id: partition, topic: name, topicId: id, partition, from });
     }
     await this.#reach(ranges, signal);
+    this.#syncedAt = this.#now();
     if (askedAt.ms > this.#completeAt.ms) this.#completeAt = askedAt;
     if (ranges.some(({ partition, from }) => from > (this.#starts[partition] ?? 0))) {
       this.#starts = ranges.map(({ from }) => from);
@@ -193,9 +209,12 @@ export class TopicCopy {
   #mayHaveMissedTombstone(partition: number, end: number, records: number): boolean {
     if (!this.#progress.skips(partition, end, records)) return false;
     if (!this.#progress.hasBegun(partition)) return false;
+    return this.#measureSince(this.#completeAt) >= (this.#tombstoneMs ?? 0) / 2;
+  }
+
+  #measureSince(then: Moment): number {
     const { ms, wallMs } = this.#now();
-    const behindMs = Math.max(ms - this.#completeAt.ms, wallMs - this.#completeAt.wallMs);
-    return behindMs >= (this.#tombstoneMs ?? 0) / 2;
+    return Math.max(ms - then.ms, wallMs - then.wallMs);
   }
 
   /** PERF: it makes a promise only if a codec or a schema does. */
@@ -217,7 +236,7 @@ export class TopicCopy {
     else this.rows.set(key, { value, partition, offset });
   }
 
-  #now(): { readonly ms: number; readonly wallMs: number } {
+  #now(): Moment {
     return { ms: this.#ports.clock.now(), wallMs: this.#ports.wallNow() };
   }
 }

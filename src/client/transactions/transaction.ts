@@ -56,6 +56,11 @@ export class TransactionRun {
     this.#claim = claim;
   }
 
+  /** Whether the program's function has ended, or no longer counts. */
+  get isOver(): boolean {
+    return this.#isClosed;
+  }
+
   async run<Result>(
     work: (tx: Transaction) => Result | Promise<Result>,
     signal: AbortSignal | undefined,

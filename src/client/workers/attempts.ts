@@ -10,6 +10,7 @@ import type { OffsetCommit } from "../groups/claims.ts";
 import type { Decoders } from "../groups/group-consumer.ts";
 import { withLost } from "../groups/lost-signal.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
+import { type ClientTask, runStep } from "../open-tasks.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { inRecordSpan } from "../record-traces.ts";
 import type { CallLock } from "./call-lock.ts";
@@ -37,6 +38,7 @@ export interface AttemptParts {
   readonly dependencies: LostDependencies;
   readonly status: WorkerStatus;
   readonly stop: AbortSignal;
+  readonly task: ClientTask;
   fail(error: unknown): void;
   emitWarning(code: string, what: string): void;
 }
@@ -97,9 +99,14 @@ export class Attempts {
   readonly #scope = new AsyncResource("CairnWorker");
   /** By the partition's id and the offset. They outlast the loss of the partition. */
   readonly #retryCounts = new Map<number, Map<number, RetryCounts>>();
+  readonly #calls = new Set<HandlerCall>();
 
   constructor(parts: AttemptParts) {
     this.#parts = parts;
+  }
+
+  abandonCalls(): void {
+    for (const call of this.#calls) call.interrupt("the timeout of close");
   }
 
   /** Another process may have finished records that failed here. */
@@ -127,7 +134,9 @@ export class Attempts {
       if (!hasLock && !(await this.#awaitLock(attempt, isAlone))) return "left";
       const calledAt = isSearching ? clock.now() : 0;
       runner.calls.add(attempt.call);
+      this.#calls.add(attempt.call);
       const failure = await attempt.call.run(() => this.#handleInScope(attempt));
+      this.#calls.delete(attempt.call);
       if (isSearching) crashes.callEnded(clock.now() - calledAt);
       if (attempt.call.overrun !== null) crashes.callAbandoned(attempt.call.overrun);
       if (isAlone) await this.#unmark(attempt);
@@ -170,6 +179,7 @@ export class Attempts {
       partition: original.partition,
       offset: original.record.offset,
       attempt: original.attempts + counts.failures + 1,
+      stopping: this.#parts.stop,
     };
     const delivery = withLost(facts, () => call.lost);
     return { runner, offset, original, counts, start, call, delivery };
@@ -232,7 +242,8 @@ export class Attempts {
 
   /** Each call gets a copy of the worker's context, so `enterWith` reaches no other call. */
   #handleInScope(attempt: Attempt): unknown {
-    return this.#scope.runInAsyncScope(newScope).runInAsyncScope(this.#handle, this, attempt);
+    const step = { task: this.#parts.task, run: attempt.call };
+    return this.#scope.runInAsyncScope(() => runStep(step, () => this.#handle(attempt)));
   }
 
   #handle({ original: { topic, record }, delivery, call }: Attempt): unknown {
@@ -416,8 +427,6 @@ export function watchCallback(
     else fail(failure);
   });
 }
-
-const newScope = () => new AsyncResource("CairnHandler");
 
 /** The errors of records that fail their codec or schema, which no retry can fix. */
 const invalid = new WeakSet<object>();

@@ -49,6 +49,10 @@ export class HandlerCall {
     return this.#lost.signal;
   }
 
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
   /** A handler that looks at `lost` may return without having finished its record. */
   get mayHaveQuit(): boolean {
     return this.#lost?.signal.aborted === true;
@@ -83,9 +87,10 @@ export class HandlerCall {
     this.#abort(undefined);
   }
 
-  handOver(): void {
+  /** Abandons the call, because it has exceeded a `limit` for which its record is not to blame. */
+  interrupt(limit: string): void {
     this.isInterrupted = true;
-    this.#abandon?.("rebalanceTimeoutMs, and its partition has to move");
+    this.#abandon?.(limit);
   }
 
   /** Settles like a promise of the program, or abandons it after the timeout. */

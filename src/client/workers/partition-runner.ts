@@ -87,7 +87,8 @@ export class PartitionRunner {
       if (this.#batch === null) return;
       // The cluster removes a member that keeps a partition for the whole timeout.
       this.#cancelHandover = clock.alarm(LEASE_SHARE * ports.rebalanceTimeoutMs, () => {
-        for (const call of this.calls) call.handOver();
+        for (const call of this.calls)
+          call.interrupt("rebalanceTimeoutMs, and its partition has to move");
       });
     });
     if (stop.aborted || recalled.aborted) this.#end();

@@ -30,6 +30,11 @@ export interface Delivery {
   readonly attempt: number;
   /** Aborted when this call has timed out or this process has lost the partition: stop working. */
   readonly lost: AbortSignal;
+  /**
+   * Aborted when the worker begins to stop. To cut long work short, throw: the next worker then gets the
+   * record, with all its retries. Returning still finishes the record.
+   */
+  readonly stopping: AbortSignal;
 }
 
 /**

@@ -194,3 +194,59 @@ test(
     expect(table.get("a")).toBe(1);
   }),
 );
+
+test(
+  "a table's values and their parts cannot be changed",
+  alone(async (client) => {
+    await create(client);
+    class Money {
+      cents = 5;
+      cached: string | null = null;
+    }
+    const decode = () => {
+      const parts = { at: new Date(0), tags: new Set(["a"]), byId: new Map([[1, { n: 1 }]]) };
+      const value = { ...parts, list: [{ n: 1 }], money: new Money(), bytes: Buffer.of(1) };
+      return Object.freeze(Object.assign(value, { self: value as object }));
+    };
+    const topic = client.topic("t", { codec: { encode: () => Buffer.of(1), decode } });
+    await topic.append([{ key: "k", value: decode() }]);
+    const shown = (await client.table(topic)).get("k");
+    // @ts-expect-error: the type is read-only, too.
+    expect(() => shown?.list.push({ n: 2 })).toThrow(TypeError);
+    const value = shown as ReturnType<typeof decode>;
+    for (const change of [
+      () => Object.assign(value.list[0] ?? {}, { n: 2 }),
+      () => Object.assign(value.byId.get(1) ?? {}, { n: 2 }),
+      () => value.at.setFullYear(2000),
+      () => value.tags.add("b"),
+      () => value.byId.clear(),
+      () => value.money.cents++,
+    ])
+      expect(change).toThrow(TypeError);
+    expect(value).toEqual(decode());
+    value.money.cached = "0.05";
+  }),
+);
+
+test(
+  "a table says whether it is current",
+  alone(async (client, _, { connect }) => {
+    const topic = await create(client);
+    const gate = { opened: Promise.resolve() as Promise<unknown> };
+    const codec = { encode: () => Buffer.of(1), decode: () => gate.opened.then(() => 1) };
+    const table = await connect().table(client.topic("t", { codec }));
+    await sleep(60_000);
+    expect([table.state, table.isReady]).toEqual(["current", true]);
+    gate.opened = sleep(30_000);
+    await topic.append([{ key: "k", value: 1 }]);
+    await sleep(20_000);
+    expect([table.state, table.isReady]).toEqual(["stale", false]);
+    await until(() => table.isReady);
+    expect(table.get("k")).toBe(1);
+    const other = await client.table(topic);
+    other.close();
+    await client.deleteTopic("t");
+    await table.ended.catch(() => undefined);
+    expect([table.state, other.state, table.isReady]).toEqual(["failed", "closed", false]);
+  }),
+);
