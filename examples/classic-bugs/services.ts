@@ -81,11 +81,11 @@ export const SERVICES = {
     assert.equal(charges.size, IDS.length);
   },
 
-  async "a periodic job outlives its lease"({ spawn, healed, until }, isFixed) {
+  async "a periodic job outlives its lease"({ spawn, healed, until, now }, isFixed) {
     const account = { leasedUntil: 0, owed: 100, paid: 0 };
     const takeLease = (): boolean => {
-      if (account.leasedUntil > Date.now()) return false;
-      account.leasedUntil = Date.now() + 10_000;
+      if (account.leasedUntil > now()) return false;
+      account.leasedUntil = now() + 10_000;
       return true;
     };
     const payOut = async (): Promise<void> => {

@@ -9,6 +9,7 @@ import type { SimComputer } from "../cluster/computer.ts";
 import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
 import type { NetworkProfile } from "../plan/plan.ts";
 import { drawExponential } from "../world/exponential.ts";
+import type { SimNetwork } from "../world/sim-network.ts";
 import type { Timeline } from "../world/timeline.ts";
 
 /**
@@ -64,6 +65,8 @@ export class ClientPath {
   #nextRequest = 1;
   /** False after healing: nothing is lost or late any more. */
   isRough = true;
+  /** The network whose storms also strike clients; null if none do. */
+  weather: Pick<SimNetwork, "storm"> | null = null;
   readonly #hasOthers: boolean;
 
   /** `hasOthers`: the run may have several clusters. */
@@ -206,6 +209,11 @@ export class ClientPath {
       this.#profile;
     const usual = delayMinMicros + drawExponential(this.#prng, delayMeanMicros);
     if (!this.isRough) return usual;
+    if (this.weather !== null) {
+      const { dropPerMille, delayTimes } = this.weather.storm;
+      if (dropPerMille > 0 && this.#prng.chance(dropPerMille, 1000)) return null;
+      if (delayTimes > 1) return usual * delayTimes;
+    }
     if (clientDropPerMille > 0 && this.#prng.chance(clientDropPerMille, 1000)) return null;
     if (clientLatePerMille === 0 || !this.#prng.chance(clientLatePerMille, 1000)) return usual;
     return this.#drawLate();

@@ -100,7 +100,7 @@ export class Datacenter {
   }
 
   start(): void {
-    for (const computer of this.computers) computer.start();
+    for (const computer of this.computers) if (!computer.isHeld) computer.start();
     for (const { workload } of this.clusters) workload.begin();
   }
 

@@ -137,6 +137,7 @@ export class MirrorInstance {
     return new Kind(this.#name, {
       loop,
       nowMs: () => performance.now(),
+      clock: null,
       isCutFrom: () => false,
       reached: () => undefined,
       threw: (_, error) => loop.fail(error),

@@ -43,7 +43,7 @@ export async function runMirrorPlan(plan: MirrorPlan): Promise<MirrorReport> {
       const process = CURRENT.getStore();
       return () => CURRENT.run(process, task);
     };
-    provideTimers(loop, () => loop.wallMs);
+    provideTimers(loop);
     provideProcess(loop, {
       rejected: (_, reason) => loop.fail(reason),
       warned: () => undefined,

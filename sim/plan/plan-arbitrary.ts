@@ -36,6 +36,12 @@ export function noteFailure(plan: Plan, lines: readonly string[]): void {
   failures.set(plan, lines);
 }
 
+/** fast-check 4 wants its own class of iterators, which version 5 no longer has. */
+export function streamFor<T>(fc: ArbitraryParts, values: Generator<T>): Generator<T> {
+  const { Stream } = fc as { Stream?: new (source: typeof values) => typeof values };
+  return Stream === undefined ? values : new Stream(values);
+}
+
 /**
  * An arbitrary for the plans with some kinds of faults, for those of a profile, or for those that a
  * function of yours makes of seeds.
@@ -68,10 +74,7 @@ export function plans(
      */
     override shrink(plan: Plan, context: unknown): IteratorObject<FastCheck.Value<Plan>> {
       const steps = (context as ShrinkSteps | undefined) ?? shrinkSteps(plan);
-      const values = valuesOf(steps, context === undefined);
-      // fast-check 4 wants its own class of iterators, which version 5 no longer has.
-      const { Stream } = fc as { Stream?: new (source: typeof values) => typeof values };
-      return Stream === undefined ? values : new Stream(values);
+      return streamFor(fc, valuesOf(steps, context === undefined));
     }
   }
 

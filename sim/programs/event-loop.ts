@@ -52,6 +52,11 @@ export class EventLoop {
     return this.#tasks.length > 0;
   }
 
+  /** The microseconds since the run began. */
+  get now(): number {
+    return this.#timeline.now;
+  }
+
   /** What `Date.now()` returns. */
   get wallMs(): number {
     return START_MS + Math.floor(this.#timeline.now / 1000);

@@ -26,7 +26,7 @@ export interface SimulatedStatus {
 }
 
 export interface SimulatedCluster {
-  /** n0, n1 and so on. */
+  /** n0, n1 and so on. A node that a fault adds is not among them. */
   readonly names: readonly string[];
   /** Waits up to a minute until a node leads that can reach a majority, and returns its name. */
   leader(): Promise<string>;
@@ -69,6 +69,7 @@ type Cut = readonly [readonly NodeId[], readonly NodeId[]];
 
 export class ScriptedCluster implements SimulatedCluster {
   readonly names: readonly NodeId[];
+  readonly #all: readonly NodeId[];
   readonly #datacenter: Datacenter;
   readonly #until: Until;
   readonly #tell: (line: string) => void;
@@ -78,15 +79,17 @@ export class ScriptedCluster implements SimulatedCluster {
   /** What resumes each frozen node or process. */
   readonly #frozen = new Map<string, () => void>();
 
-  /** `tell` gets a line for each fault. */
+  /** `tell` gets a line for each fault. `firstCount` nodes are there from the beginning. */
   constructor(
     datacenter: Datacenter,
     until: Until,
     tell: (line: string) => void,
     processes: () => ReadonlyMap<string, ScriptedProcess> = () => new Map(),
+    firstCount: number = datacenter.computers.length,
   ) {
     this.#processes = processes;
-    this.names = Object.freeze(datacenter.computers.map(({ name }) => name));
+    this.#all = datacenter.computers.map(({ name }) => name);
+    this.names = Object.freeze(this.#all.slice(0, firstCount));
     this.#datacenter = datacenter;
     this.#until = until;
     this.#tell = tell;
@@ -110,7 +113,7 @@ export class ScriptedCluster implements SimulatedCluster {
   }
 
   async cutPower(...names: string[]): Promise<void> {
-    const struck = names.length > 0 ? names : this.names;
+    const struck = names.length > 0 ? names : this.#all;
     const computers = struck.map((name) => this.#find(name));
     await this.#inEvent(`the power of ${struck.join(", ")} is cut`, () => {
       for (const computer of computers) takeDown(computer, "power");
@@ -159,7 +162,7 @@ export class ScriptedCluster implements SimulatedCluster {
     const named = sides.flat();
     const twice = named.find((name, nth) => named.indexOf(name) !== nth);
     if (twice !== undefined) throw new RangeError(`partition: ${twice} is named twice`);
-    if (sides.length === 1) sides.push(this.names.filter((name) => !named.includes(name)));
+    if (sides.length === 1) sides.push(this.#all.filter((name) => !named.includes(name)));
     if (this.#nodesIn(sides.flat()).length === 0)
       throw new RangeError("partition: name a node too, because processes only talk to nodes");
     if (sides.filter((side) => side.length > 0).length < 2)
@@ -207,12 +210,12 @@ export class ScriptedCluster implements SimulatedCluster {
   }
 
   #nodesIn(side: readonly string[]): NodeId[] {
-    return side.filter((name): name is NodeId => this.names.includes(name as NodeId));
+    return side.filter((name): name is NodeId => this.#all.includes(name as NodeId));
   }
 
   /** If a node has the same name, the node is meant. */
   #processOf(name: string): ScriptedProcess | undefined {
-    return this.names.includes(name as NodeId) ? undefined : this.#processes().get(name);
+    return this.#all.includes(name as NodeId) ? undefined : this.#processes().get(name);
   }
 
   /** Strikes in this very instant. A process that has struck itself stops at the wait. */
@@ -253,7 +256,7 @@ export class ScriptedCluster implements SimulatedCluster {
       spawned.length === 0 || spawned.includes(name)
         ? ""
         : ` or the processes ${spawned.join(", ")}`;
-    throw new RangeError(`${name} is none of the nodes ${this.names.join(", ")}${others}${hint}`);
+    throw new RangeError(`${name} is none of the nodes ${this.#all.join(", ")}${others}${hint}`);
   }
 }
 

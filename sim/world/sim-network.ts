@@ -205,6 +205,10 @@ export class SimNetwork {
     return frame === packet.frame ? packet : { frame, message: null };
   }
 
+  get storm(): { readonly dropPerMille: number; readonly delayTimes: number } {
+    return this.#storm;
+  }
+
   /** Makes all paths worse until the next call; (0, 1) ends it. */
   setStorm(dropPerMille: number, delayTimes: number): void {
     this.#storm = { dropPerMille, delayTimes };

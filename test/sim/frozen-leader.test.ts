@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { planOf } from "../../sim/plan/plan.ts";
 import { outcomeOf, ProgramHost, type SimProgram, sleep } from "../../sim/programs/program-host.ts";
-import { clusterPlanOf } from "../../sim/tools/app/app-plan.ts";
+import { clusterPlanOf } from "../../sim/tools/app/faults/cluster-plan.ts";
 import { provideTimers } from "../../sim/tools/app/runtime/app-timers.ts";
 import { World } from "../../sim/world.ts";
 import { type CairnClient, CairnError, type CallOptions } from "../../src/client/client.ts";
@@ -25,7 +25,7 @@ test.each(CASES)(
   async (_, limit, call) => {
     const successes: boolean[] = [];
     const program: SimProgram = async ({ connect, loop }) => {
-      provideTimers(loop, () => loop.wallMs);
+      provideTimers(loop);
       await sleep(1000);
       const client = connect(limit === "timeoutMs" ? { timeoutMs: 1000 } : {});
       await client.createTopic("orders");

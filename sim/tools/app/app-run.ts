@@ -13,8 +13,9 @@ import { type ProgramEnvironment, ProgramHost, sleep } from "../../programs/prog
 import { prepareRun, type RunReport } from "../../run.ts";
 import { AppMachines, MACHINE_PROPERTY } from "./app-machines.ts";
 import { type RunSettings, replayCallOf } from "./app-options.ts";
-import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
+import { type AppFault, type AppPlan, START_MS } from "./app-plan.ts";
 import type { App } from "./app-tools.ts";
+import { clusterPlanOf } from "./faults/cluster-plan.ts";
 import { watchHandlerErrors } from "./handler-errors.ts";
 import { CURRENT, type ProcessPhase } from "./process.ts";
 import { provideConsole } from "./runtime/app-console.ts";
@@ -60,6 +61,7 @@ export interface AppOutcome
 }
 
 interface RuntimeParts {
+  readonly plan: AppPlan;
   readonly story: AppStory;
   readonly machines: AppMachines | null;
   readonly settings: RunSettings;
@@ -93,8 +95,9 @@ export async function runApp(
   // It stays undefined if a state machine throws before the program begins.
   let started: AppSupervisor | undefined;
   const clusterPlan = clusterPlanOf(plan);
+  const founders = clusterPlan.founders ?? clusterPlan.nodes;
   const machines =
-    settings.own.machine === undefined ? null : new AppMachines(settings.own, clusterPlan.nodes);
+    settings.own.machine === undefined ? null : new AppMachines(settings.own, founders);
   const fetchBefore = globalThis.fetch;
   const program = async (environment: ProgramEnvironment): Promise<void> => {
     const { loop } = environment;
@@ -107,7 +110,7 @@ export async function runApp(
       const process = CURRENT.getStore();
       return () => CURRENT.run(process, task);
     };
-    provideRuntime(environment, supervisor, { story, machines, settings, fetchBefore });
+    provideRuntime(environment, supervisor, { plan, story, machines, settings, fetchBefore });
     const describeRealResources = watchRealResources(loop);
     const replay = replayCallOf(plan, settings.own);
     const order = { limitMs: settings.busyLimitMs, seed: plan.seed, replay };
@@ -150,6 +153,8 @@ export async function runApp(
   const committed = checkers.find((checker) => checker instanceof GroundTruth)?.committed ?? null;
   const { world, reportOf } = prepareRun(clusterPlan, all, machines, null, () => checkers);
   const story = new AppStory(world);
+  for (const spare of world.datacenter.computers.slice(founders)) spare.isHeld = true;
+  world.workload.context.path.weather = world.datacenter.network;
   prepareSpinWatch();
   const verdict = await host.run(world).finally(() => CURRENT.disable());
   assert(verdict !== null, "a run ends with a verdict");
@@ -190,13 +195,13 @@ function outcomeOf(
 function provideRuntime(
   { loop, prng }: ProgramEnvironment,
   supervisor: AppSupervisor,
-  { story, machines, settings, fetchBefore }: RuntimeParts,
+  { plan, story, machines, settings, fetchBefore }: RuntimeParts,
 ): void {
-  provideTimers(
-    loop,
-    () => loop.wallMs + (machines?.clock.readAheadMs() ?? 0),
-    settings.namesSites,
-  );
+  provideTimers(loop, {
+    aheadMs: () => machines?.clock.readAheadMs() ?? 0,
+    namesSites: settings.namesSites === true,
+    notesReadings: settings.namesSites === true || plan.faults.some(({ at }) => at === "clock"),
+  });
   watchHandlerErrors(loop, (error) => supervisor.handlerFailed(CURRENT.getStore(), error));
   provideConsole(loop, settings.isEchoed === true, (text) => {
     const name = CURRENT.getStore()?.name ?? "a hook or state machine";

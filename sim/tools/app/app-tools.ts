@@ -34,7 +34,7 @@ export interface AppTools<M extends StateMachine = StateMachine> {
    */
   onCrash(hook: () => unknown): () => void;
   /**
-   * The state machines of the running nodes, once they have applied all that is committed. Nodes replace
+   * The state machines of the running nodes of `cluster.names`, once they have applied all that is committed. Nodes replace
    * their machines, so call it again after further appends. Needs the option `machine`.
    */
   machines(): Promise<M[]>;
@@ -44,6 +44,10 @@ export interface AppTools<M extends StateMachine = StateMachine> {
    * so call this again. Its `machine` needs the option `machine`.
    */
   embed(name: string): Promise<EmbeddedNode<M>>;
+  /** Calls `hook` with the name of each node that a fault adds, so that a process can embed it. */
+  onMemberAdded(hook: (name: string) => unknown): void;
+  /** The true time in milliseconds, for mocks and checks. `Date.now()` of a spawned process may be wrong. */
+  now(): number;
   /** Records calls. When the program has ended, they must be linearizable for this model. */
   history<State, Input, Result>(
     model: SequentialModel<State, Input, Result>,

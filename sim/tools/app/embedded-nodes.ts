@@ -72,8 +72,13 @@ export class EmbeddedNodes {
       computer.isHeld = false;
       timeline.after(0, () => computer.maybeStart());
     }
+    if (process.clock !== null) process.clock.home = computer;
     const known = this.#embeddingsOf(computer).find((each) => each.process === process);
     return (known ?? this.#open(computer, process)).node;
+  }
+
+  nodesIn(process: AppProcess): SimComputer[] {
+    return [...this.#embeddings].flatMap((each) => (each.process === process ? each.computer : []));
   }
 
   /** Call it when a node has stopped, or without `how` when it has crashed. */

@@ -8,6 +8,7 @@ import { EventEmitter } from "node:events";
 import type { EventLoop } from "../../programs/event-loop.ts";
 import type { ProcessLine } from "../../programs/sim-channel.ts";
 import { type AppPoint, isTimer } from "./app-plan.ts";
+import type { ProcessClock } from "./faults/clocks.ts";
 import { pointBefore } from "./requests.ts";
 
 /** The process whose code is running, or for which a server works. */
@@ -64,6 +65,8 @@ export interface ProcessPhase {
 
 export interface ProcessPorts {
   readonly loop: EventLoop;
+  /** Null for the test itself, which has the true time. */
+  readonly clock: ProcessClock | null;
   /** The time since the start of the program. */
   nowMs(): number;
   /** Whether a script has separated the process from this node. */
@@ -83,8 +86,11 @@ export class AppProcess implements ProcessLine {
   hasReturned = false;
   /** When it last did more than the housekeeping of clients. Returning and leaving a group reset it. */
   workedAtMs: number | null = null;
+  /** The instant at which its own code last read a clock. */
+  readClockAt: number | null = null;
   readonly phases: ProcessPhase[] = [];
   readonly name: string;
+  readonly clock: ProcessClock | null;
   readonly everything: Gate;
   readonly answers: Gate;
   /** Has what the program has given to `process.on`. */
@@ -98,6 +104,7 @@ export class AppProcess implements ProcessLine {
 
   constructor(name: string, ports: ProcessPorts) {
     this.name = name;
+    this.clock = ports.clock;
     this.#ports = ports;
     this.everything = new Gate(ports.loop);
     this.answers = new Gate(ports.loop);
@@ -182,7 +189,7 @@ export class AppProcess implements ProcessLine {
   }
 
   reach(point: AppPoint, site?: string): void {
-    if (!isTimer(point)) this.noteWork();
+    if (!isTimer(point) && point !== "clock") this.noteWork();
     if (!this.#isDead && this.everything.isOpen) this.#ports.reached(this, point, site);
   }
 

@@ -4,8 +4,8 @@
 import { warnOfWeakTest } from "../warnings.ts";
 import { type AppFault, strikesCluster } from "./app-plan.ts";
 import type { AppOutcome } from "./app-run.ts";
+import { AIM_MS } from "./faults/strikes.ts";
 import { firstWorkMs, hasTarget, ONLY_SPAWNED } from "./late-work.ts";
-import { AIM_MS } from "./strikes.ts";
 
 const POINTS_SHOWN = 20;
 

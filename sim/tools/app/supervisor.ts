@@ -8,18 +8,19 @@ import {
   type ScriptedProcess,
 } from "../../scripts/scripted-cluster.ts";
 import { NeverReached, Waits } from "../../scripts/waits.ts";
+import { addressOf } from "../../world/server.ts";
 import type { World } from "../../world.ts";
 import { AppHistories } from "./app-histories.ts";
 import type { AppMachines } from "./app-machines.ts";
 import type { AppFault } from "./app-plan.ts";
 import type { App, AppTools } from "./app-tools.ts";
 import { EmbeddedNodes } from "./embedded-nodes.ts";
+import { AppStrikes, RESTART_MS } from "./faults/strikes.ts";
 import { assertionIn } from "./handler-errors.ts";
 import { AppProcess, CURRENT, type ProcessPhase } from "./process.ts";
 import { kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
 import type { ProcessEvents } from "./runtime/process-object.ts";
 import type { AppStory } from "./story/story.ts";
-import { AppStrikes, RESTART_MS } from "./strikes.ts";
 
 export type AppBreakage =
   | { readonly code: "threw"; readonly cause: unknown }
@@ -117,6 +118,7 @@ export class AppSupervisor implements ProcessEvents {
       this.#waits.until,
       tell,
       () => new Map(this.#services.map((service) => [service.name, this.#scripted(service)])),
+      world.plan.founders ?? world.plan.nodes,
     );
     this.embedded = new EmbeddedNodes(world, environment, machines, {
       until: this.#waits.until,
@@ -137,6 +139,7 @@ export class AppSupervisor implements ProcessEvents {
       has: (process) =>
         this.#serviceOf(process) !== undefined &&
         (!process.hasReturned || process.workedAtMs !== null),
+      nodesIn: (process) => this.embedded.nodesIn(process),
       crash: (process) => this.#crash(this.#serviceOf(process) as Service, "crashes"),
       deploy: (process, down) => this.#deploy(this.#serviceOf(process) as Service, down),
     });
@@ -191,7 +194,10 @@ export class AppSupervisor implements ProcessEvents {
   }
 
   #tools(): AppTools {
-    const { connect } = this.#environment;
+    const { connect, loop } = this.#environment;
+    // The nodes that are added later are not in a program's settings.
+    const founders = this.#world.nodes.slice(0, this.#cluster.names.length);
+    const addresses = founders.map(({ name }) => addressOf(name));
     const useCluster = (): ScriptedCluster => {
       this.usesCluster = true;
       return this.#cluster;
@@ -206,16 +212,26 @@ export class AppSupervisor implements ProcessEvents {
       },
       machines: async () => {
         if (this.#machines === null) throw new Error("machines: pass the option `machine`");
-        return this.#machines.caughtUp(this.#world.nodes, this.#waits.until);
+        return this.#machines.caughtUp(this.#world.nodes, founders, this.#waits.until);
       },
-      embed: (name) => this.embedded.embed(name, CURRENT.getStore()) as Promise<never>,
+      embed: (name) => {
+        this.usesCluster = true;
+        return this.embedded.embed(name, CURRENT.getStore()) as Promise<never>;
+      },
+      onMemberAdded: (hook) => {
+        const process = CURRENT.getStore();
+        this.strikes.members.whenAdded.push((name) => process?.run(() => void hook(name)));
+      },
+      now: () => loop.wallMs,
       history: (model, options) => this.histories.record(model, options),
       until: this.#waits.until,
       healed,
-      kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),
+      kafka: kafkaOptionsOf(this.#environment, addresses, (text) =>
+        this.warn(CURRENT.getStore(), text),
+      ),
       connect: (options) => {
         this.strikes.sawTimeout(options?.timeoutMs ?? 0);
-        return connect(options, CURRENT.getStore());
+        return connect({ addresses, ...options }, CURRENT.getStore());
       },
       spawn: (name, main) =>
         new Promise((ended) => {
@@ -289,6 +305,7 @@ export class AppSupervisor implements ProcessEvents {
   #launch(name: string, main: () => Promise<unknown>, ended: () => void, service?: Service): void {
     const process = new AppProcess(name, {
       loop: this.#environment.loop,
+      clock: service === undefined ? null : this.strikes.clocks.find(name),
       nowMs: () => this.#story.nowMs,
       isCutFrom: (node) => this.#cluster.separates(name, node),
       reached: (...point) => this.strikes.reached(...point),
@@ -377,7 +394,8 @@ export class AppSupervisor implements ProcessEvents {
     const service = this.#serviceOf(process);
     // Any real process whose client gives up in an outage would exit and be started again.
     // A shutdown may also end with the error of a call that it has cancelled.
-    if (service !== undefined && (process.isOutlasted || service.down) && isOfClient(error))
+    const mayGiveUp = process.isOutlasted || this.strikes.hasLostMember || service?.down;
+    if (service !== undefined && mayGiveUp && isOfClient(error))
       this.#restart(service, `exits with ${error}`);
     else this.#fail(`${process.name} throws`, error);
   }
@@ -410,7 +428,7 @@ export class AppSupervisor implements ProcessEvents {
   #describeSilence(names: readonly string[], limitMs: number): string[] {
     const isSilent = (name: string): boolean =>
       (this.strikes.visits.findLast(
-        ({ process, point }) => process === name && point !== "long-timer",
+        ({ process, point }) => process === name && point !== "long-timer" && point !== "clock",
       )?.ms ?? 0) <
       this.#story.nowMs - limitMs / 2;
     const hasCrashed = (name: string): boolean =>

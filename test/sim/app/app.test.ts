@@ -23,7 +23,6 @@ import {
   exploreApp,
   simulateApp,
 } from "../../../sim/sim.ts";
-import { FAULTS } from "../../../sim/tools/app/app-plan.ts";
 import { cases } from "../../effort.ts";
 import { runDetails } from "../../run-details.ts";
 
@@ -124,11 +123,18 @@ test("a run that waits for another real timer names it", async () => {
   await expect(simulateApp(CALM, app, { limitMs: 1000 })).rejects.toThrow("A real timer was set");
 });
 
-test.each(
-  Object.keys(FAULTS).filter(
-    (kind) => !["crash", "deploy", "stall"].includes(kind),
-  ) as AppFault["kind"][],
-)("%s delays an append, which happens once", async (kind) => {
+test.each([
+  "pause",
+  "cut-off",
+  "disconnected",
+  "no-answers",
+  "leader-crash",
+  "leader-isolated",
+  "node-crash",
+  "power-loss",
+  "partition",
+  "node-pause",
+] as const)("%s delays an append, which happens once", async (kind) => {
   await simulateApp(only(kind), async ({ connect, spawn }) => {
     await spawn("producer", async () => {
       const client = connect();

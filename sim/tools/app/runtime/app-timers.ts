@@ -1,4 +1,4 @@
-// Timers and clocks for a user's program. @sinonjs/fake-timers puts its clock behind all the ways to
+// Timers for a user's program. @sinonjs/fake-timers puts its clock behind all the ways to
 // them that Node.js has. The timers themselves are events of the run, so idle time costs nothing,
 // and each belongs to the process that set it.
 
@@ -12,6 +12,7 @@ import { TIMER_MS_MAX } from "../../../../src/client/client-time.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
 import type { AppPoint } from "../app-plan.ts";
 import { CURRENT } from "../process.ts";
+import { type ClockReadings, provideClocks } from "./app-clocks.ts";
 import { callSiteOf } from "./call-site.ts";
 
 type Task = (...args: unknown[]) => void;
@@ -26,7 +27,6 @@ const ANCIENT_DELAY_MS = 1000;
 const SHORT_MS_MAX = 1000;
 
 const realClearTimeout = clearTimeout;
-const RealDate = Date;
 
 /** A Timeout of Node.js. It rings in an event of its own, and only while its process runs. */
 class Timer {
@@ -70,11 +70,17 @@ class Timer {
       if (this.#repeats) this.refresh();
       this.#task();
     };
-    this.#loop.after(this.#micros, () => {
+    const clock = this.#owner?.clock ?? null;
+    const due = (clock?.micros ?? 0) + this.#micros;
+    const check = () => {
       if (!isSet()) return;
-      if (this.#owner === undefined) ring();
+      // The clock may have become slower meanwhile.
+      if (clock !== null && clock.micros < due)
+        this.#loop.after(clock.trueSpan(due - clock.micros), check);
+      else if (this.#owner === undefined) ring();
       else this.#owner.pass(this.point, ring, this.site);
-    });
+    };
+    this.#loop.after(clock?.trueSpan(this.#micros) ?? this.#micros, check);
     return this;
   }
 
@@ -102,13 +108,15 @@ class Timer {
   }
 }
 
-/** Call it inside the run, whose end restores everything. All clocks call `wallMs`. */
-export function provideTimers(loop: EventLoop, wallMs: () => number, namesSites = false): void {
+/** Call it inside the run, whose end restores everything. It provides the clocks too. */
+export function provideTimers(
+  loop: EventLoop,
+  { namesSites = false, ...readings }: ClockReadings & { readonly namesSites?: boolean } = {},
+): void {
   loop.atEnd(syncBuiltinESMExports);
   const clock = FakeTimers.install({ now: loop.wallMs, toNotFake: ["nextTick", "queueMicrotask"] });
   loop.atEnd(() => clock.uninstall());
-  Object.defineProperty(clock, "now", { get: wallMs });
-  loop.replace(globalThis, "Date", virtualDateOf(wallMs));
+  provideClocks(loop, clock, readings);
 
   const numbered: Timer[] = [];
   const set = (repeats: boolean) =>
@@ -153,20 +161,8 @@ export function provideTimers(loop: EventLoop, wallMs: () => number, namesSites 
   const soon = (task: Task, ...args: unknown[]) => void Promise.resolve().then(() => task(...args));
   loop.replace(globalThis, "queueMicrotask", soon);
   loop.replace(process, "nextTick", soon);
-  loop.replace(process, "uptime", () => performance.now() / 1000);
   loop.replace(AbortSignal, "timeout", timeout);
   syncBuiltinESMExports();
-}
-
-/** Makes native dates. Those of fake-timers are a subclass, which strict comparisons notice. */
-function virtualDateOf(wallMs: () => number): unknown {
-  function VirtualDate(...args: unknown[]): Date | string {
-    if (new.target === undefined) return new RealDate(wallMs()).toString();
-    return Reflect.construct(RealDate, args.length === 0 ? [wallMs()] : args, new.target);
-  }
-  const { prototype, parse, UTC } = RealDate;
-  Object.defineProperty(VirtualDate, "name", { value: "Date" });
-  return Object.assign(VirtualDate, { prototype, parse, UTC, now: () => wallMs() });
 }
 
 function timeout(ms: number): AbortSignal {

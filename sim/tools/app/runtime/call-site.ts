@@ -16,7 +16,7 @@ const names = new Map<string, string>();
 /** By the file's URL. Cached, because every timeout of a client is looked up. */
 const paths = new Map<string, string>();
 
-type Callee = (...args: never[]) => unknown;
+export type Callee = (...args: never[]) => unknown;
 
 /** Such as "db.ts:4:9 < shop.ts:31:7". Undefined if Cairn's client or kafkajs has called `callee`. */
 export function callSiteOf(callee: Callee): string | undefined {
@@ -25,7 +25,7 @@ export function callSiteOf(callee: Callee): string | undefined {
   // The simulator itself sets the twin of a timer from node:timers/promises.
   const callers = files.slice(files.indexOf("node:timers/promises") + 1);
   const caller = callers.find((file) => !/^node:|\/fake-timers\//.test(file));
-  if (caller === undefined || isOwn(caller) || caller.includes("/kafkajs/")) return undefined;
+  if (caller === undefined || isOfClient(caller)) return undefined;
   const depths = files
     .flatMap((file, depth) => (isOfUser(file) ? [depth] : []))
     .slice(0, USER_FRAMES);
@@ -39,6 +39,13 @@ export function callSiteOf(callee: Callee): string | undefined {
   return names.get(key);
 }
 
+/** False if Node.js, Cairn's client or kafkajs has called `callee`. */
+export function isCalledByProgram(callee: Callee): boolean {
+  const [frame] = stackOf(callee, (_, all) => all, 1) as NodeJS.CallSite[];
+  const file = pathOf(frame?.getFileName() ?? "node:");
+  return !file.startsWith("node:") && !isOfClient(file);
+}
+
 /** The lines of the current stack that belong to the program. */
 export function userFrames(): string[] {
   const frames = stackOf(userFrames, (_, all) => all) as NodeJS.CallSite[];
@@ -46,9 +53,13 @@ export function userFrames(): string[] {
   return lines.filter((_, depth) => isOfUser(pathOf(frames[depth]?.getFileName() ?? "node:")));
 }
 
-function stackOf(callee: Callee, prepare: typeof Error.prepareStackTrace): unknown {
+function stackOf(
+  callee: Callee,
+  prepare: typeof Error.prepareStackTrace,
+  frames = FRAMES_MAX,
+): unknown {
   const { prepareStackTrace, stackTraceLimit } = Error;
-  Object.assign(Error, { prepareStackTrace: prepare, stackTraceLimit: FRAMES_MAX });
+  Object.assign(Error, { prepareStackTrace: prepare, stackTraceLimit: frames });
   const holder: { stack?: unknown } = {};
   Error.captureStackTrace(holder, callee);
   const { stack } = holder;
@@ -67,6 +78,10 @@ function convert(file: string): string {
 
 function isOwn(file: string): boolean {
   return OWN_FOLDERS.some((folder) => file.startsWith(folder));
+}
+
+function isOfClient(file: string): boolean {
+  return isOwn(file) || file.includes("/kafkajs/");
 }
 
 function isOfUser(file: string): boolean {

@@ -21,7 +21,8 @@ export interface KafkaOptions {
 const WARN = 2;
 
 export function kafkaOptionsOf(
-  { context, partsFor }: ProgramEnvironment,
+  { partsFor }: ProgramEnvironment,
+  brokers: readonly string[],
   warned: (text: string) => void,
 ): KafkaOptions {
   return {
@@ -30,7 +31,7 @@ export function kafkaOptionsOf(
       ({ level, log: { message, error } }) => {
         if (level <= WARN) warned(`kafkajs: ${message}${error === undefined ? "" : `: ${error}`}`);
       },
-    brokers: context.computers.map(({ address }) => address),
+    brokers: [...brokers],
     socketFactory: ({ host, port, onConnect }) =>
       dial(partsFor(`${host}:${port}`, CURRENT.getStore()), onConnect) as unknown as Socket,
   };

@@ -8,22 +8,16 @@ import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import type { StateMachine } from "../../../../src/core/state/state-machine.ts";
 import { warnOfWeakTest } from "../../warnings.ts";
 import { APP_OPTIONS, type AppOptions, type RunSettings, settingsOf } from "../app-options.ts";
-import {
-  type AppChoices,
-  type AppFault,
-  type AppPlan,
-  drawAppPlan,
-  emptyPlanOf,
-  regressionPlanOf,
-} from "../app-plan.ts";
+import { type AppChoices, type AppFault, type AppPlan, regressionPlanOf } from "../app-plan.ts";
 import { type AppOutcome, runApp } from "../app-run.ts";
 import type { App } from "../app-tools.ts";
+import { drawAppPlan, emptyPlanOf } from "../faults/draws.ts";
 import { LATE_WORK, LateWork, ONLY_SPAWNED } from "../late-work.ts";
 import { warnOfBlindness } from "../proof.ts";
 import { judge, runAndDraw } from "../simulate-app.ts";
-import { AppFailure } from "../story/app-failure.ts";
+import { AppFailure, failureOf } from "../story/app-failure.ts";
 import { Coverage, describeCoverage, type ProcessCoverage } from "./coverage.ts";
-import { shrink } from "./shrink-app.ts";
+import { describeFailedRun, type FailedRun, shrinkAppPlan } from "./shrink-app.ts";
 import { type Plans, Sweep } from "./sweep.ts";
 import { type RunningTest, runningTest } from "./test-runner.ts";
 
@@ -78,9 +72,8 @@ const OPTIONS = [
   ...APP_OPTIONS,
 ];
 const FOR_MS = 10_000;
-/** The shares of a test's time after which a search without `forMs`, and shrinking, begin no run. */
+/** The share of a test's time after which a search without `forMs` begins no run. */
 const SEARCH_SHARE = 0.5;
-const SHRINK_SHARE = 0.7;
 /** A seed takes about as long as this many pairs. */
 const PAIRS_PER_SEED = 3;
 const FIRST_PROGRESS_MS = 2000;
@@ -113,6 +106,8 @@ class Search {
   #unhealedRuns = 0;
   /** The errors that client libraries have caught: their number, and the first. */
   readonly #handlerErrors = { count: 0, first: "" };
+  /** The run that has failed, while it is shrunk. */
+  #unshrunk: AppOutcome | null = null;
   #isSwept = false;
   #progressAtMs = FIRST_PROGRESS_MS;
 
@@ -200,6 +195,8 @@ class Search {
     await setImmediate();
     const stop = [this.#options.signal, this.#test.signal].find((signal) => signal?.aborted);
     if (stop !== undefined) {
+      const failed = this.#unshrunk;
+      if (failed?.failure) this.#print(failureOf(failed, failed.failure, this.#options).message);
       this.#print(
         `exploreApp: stopped after ${plural(this.#counts.runs, "run")}. Give the test a longer timeout, such as 120_000.`,
       );
@@ -225,12 +222,17 @@ class Search {
   }
 
   async #fail(failed: AppOutcome): Promise<void> {
-    const plan = regressionPlanOf(failed.plan);
-    const { signal, leftMs } = this.#test;
-    const isLate = (): boolean => signal !== undefined && this.#elapsedMs > SHRINK_SHARE * leftMs;
-    const smallest = await shrink({ ...failed, plan }, async (faults) =>
-      isLate() ? null : this.#run({ ...plan, faults }),
-    );
+    const describe = (outcome: AppOutcome): (FailedRun & AppOutcome) | null => {
+      const run = describeFailedRun(outcome);
+      return run && { ...outcome, ...run };
+    };
+    const first = describe({ ...failed, plan: regressionPlanOf(failed.plan) }) as FailedRun &
+      AppOutcome;
+    const steps = shrinkAppPlan(first);
+    this.#unshrunk = first;
+    let step = steps.next();
+    while (!step.done) step = steps.next(describe(await this.#run(step.value)));
+    const smallest = step.value;
     if (this.#options.draw !== undefined)
       await runAndDraw(smallest.plan, this.#app, this.#settings, this.#options.draw);
     await judge(smallest, this.#app, this.#options, this.#counts.runs + 1);

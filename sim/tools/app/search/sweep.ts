@@ -7,12 +7,18 @@ import {
   type AppFault,
   type AppPlan,
   type AppPoint,
-  kindsAt,
   strikesCluster,
-  sweptDurationOf,
 } from "../app-plan.ts";
 import type { AppOutcome } from "../app-run.ts";
-import { AIM_MS } from "../strikes.ts";
+import {
+  fits,
+  kindsAt,
+  listVariants,
+  SURROUNDING_KINDS,
+  sweptDurationOf,
+} from "../faults/draws.ts";
+import { AIM_MS } from "../faults/strikes.ts";
+import { firstWorkMs } from "../late-work.ts";
 import { canStrike, isCounted, type SweptFault, type Visit } from "../visits.ts";
 import { type Coverage, type CoverageGoal, keyOf, pointsOf } from "./coverage.ts";
 
@@ -29,6 +35,7 @@ interface Aim extends CoverageGoal {
 
 /** The points at which most bugs show come first. */
 const POINT_ORDER: readonly AppPoint[] = [
+  "clock",
   "mark",
   "after-append",
   "timer",
@@ -44,13 +51,15 @@ export class Sweep {
   readonly #kinds: AppChoices["kinds"];
   readonly #prng: Prng;
   readonly #aims: readonly Aim[];
+  readonly #full: AppOutcome;
   /** For each aim, a run in which it has struck. Second faults continue these. */
   readonly #struckRuns = new Map<Aim, Recording>();
 
   /** Faults of the cluster repeat the recording `full`, and those of processes repeat `lean`. */
-  constructor(coverage: Coverage, kinds: AppChoices["kinds"], full: Recording, lean: Recording) {
+  constructor(coverage: Coverage, kinds: AppChoices["kinds"], full: AppOutcome, lean: Recording) {
     this.#coverage = coverage;
     this.#kinds = kinds;
+    this.#full = full;
     this.#prng = new Prng(full.plan.seed).fork("sim.sweep");
     this.#aims = [
       ...this.#aimsIn(lean, 0).filter((aim) => !strikesCluster(aim)),
@@ -62,7 +71,8 @@ export class Sweep {
   /** Strikes each point at its first visit, then in the middle and at the end, and then the recovery. */
   *singles(): Plans {
     const recoveries: Aim[] = [];
-    for (const share of [0, 0.5, 1])
+    for (const share of [0, 0.5, 1]) {
+      if (share === 0.5) yield* this.#surroundings();
       for (const aim of this.#aims) {
         const visit = visitAt(aim, share);
         const run = visit && (yield* this.#strike(aim, visit));
@@ -73,7 +83,21 @@ export class Sweep {
           ...this.#aimsAfter(run, faultIn(run) + 1).filter((next) => this.#coverage.markDue(next)),
         );
       }
+    }
     for (const aim of recoveries) yield* this.#strike(aim, aim.visits[0]);
+  }
+
+  /** Tries each fault of links, disks, members and all clocks in the middle of the program's work. */
+  *#surroundings(): Plans {
+    const { plan, visits, endMs, usesCluster } = this.#full;
+    if (this.#kinds !== undefined || (firstWorkMs(this.#full) === null && !usesCluster)) return;
+    const requests = visits.filter(({ point }) => /append|commit|mark/.test(point));
+    const middleMs = Math.floor(requests[requests.length >> 1]?.ms ?? endMs / 2);
+    for (const kind of SURROUNDING_KINDS.filter((each) => fits(each, plan.nodes)))
+      for (const variant of listVariants(kind)) {
+        const atMs = kind === "clock-skew" ? 0 : middleMs;
+        yield { ...plan, faults: [{ kind, atMs, ...sweptDurationOf(kind, 0), ...variant }] };
+      }
   }
 
   /** Adds a second fault, if possible after a handover. There are too many pairs, so they are drawn. */
@@ -116,13 +140,15 @@ export class Sweep {
   /** Returns null if the fault has missed. */
   *#strike(aim: Aim, visit: Visit): Plans<Recording | null> {
     const before = aim.recording.plan;
-    const { plan, visits, struck } = yield {
-      ...before,
-      faults: [...before.faults, faultAt(aim, visit)],
-    };
-    if (!struck.includes(plan.faults.at(-1) as AppFault)) return null;
-    this.#coverage.markStruck(aim);
-    return { plan, visits };
+    let run: Recording | null = null;
+    for (const variant of listVariants(aim.kind)) {
+      const faults = [...before.faults, { ...faultAt(aim, visit), ...variant }];
+      const { plan, visits, struck } = yield { ...before, faults };
+      if (!struck.includes(plan.faults.at(-1) as AppFault)) continue;
+      this.#coverage.markStruck(aim);
+      run = { plan, visits };
+    }
+    return run;
   }
 }
 

@@ -1,27 +1,36 @@
 // Begins each fault of a plan at its time or at its point, and ends it.
 
-import type { FaultTarget } from "../../plan/plan.ts";
-import type { EventLoop } from "../../programs/event-loop.ts";
-import { nameOf } from "../../world/server.ts";
-import type { World } from "../../world.ts";
+import type { SimComputer } from "../../../cluster/computer.ts";
+import type { EventLoop } from "../../../programs/event-loop.ts";
+import { nameOf } from "../../../world/server.ts";
+import type { World } from "../../../world.ts";
 import {
   type AppFault,
   type AppPoint,
+  CLOCK_ERROR_MS,
+  changesMembers,
+  DRIFT_PERCENT,
   FAULTS,
-  isolatesNodes,
   OUTLAST_FACTOR,
   POINTS,
+  SHORT_MS_MAX,
+  setsClocks,
   strikesCluster,
-} from "./app-plan.ts";
-import { type AppProcess, CURRENT } from "./process.ts";
-import type { AppStory } from "./story/story.ts";
-import { isCounted, type SweptFault, type Visit } from "./visits.ts";
+} from "../app-plan.ts";
+import { type AppProcess, CURRENT } from "../process.ts";
+import type { AppStory } from "../story/story.ts";
+import { isCounted, type SweptFault, type Visit } from "../visits.ts";
+import { ProcessClocks, stepWall } from "./clocks.ts";
+import { translateFault } from "./cluster-plan.ts";
+import { MemberChanges } from "./member-changes.ts";
 
 /** The processes that faults can strike. */
 export interface Targets {
   /** By its name, or the nth that was spawned, modulo their number; null if it does not run. */
   find(which: string | number): AppProcess | null;
   has(process: AppProcess): boolean;
+  /** The running nodes that it embeds. */
+  nodesIn(process: AppProcess): SimComputer[];
   /** Returns the function that starts it again. */
   crash(process: AppProcess): () => void;
   /** Sends SIGTERM. Once the process has ended, `down` gets the function that starts it again. */
@@ -50,6 +59,10 @@ export class AppStrikes {
   readonly healed: Promise<void>;
   /** When that was; null before. */
   healedAtMs: number | null = null;
+  /** A member was away for long, or was removed. The client of any process may give up then. */
+  hasLostMember = false;
+  readonly clocks: ProcessClocks;
+  readonly members: MemberChanges;
   readonly #world: World;
   readonly #loop: EventLoop;
   readonly #story: AppStory;
@@ -67,6 +80,8 @@ export class AppStrikes {
     this.#loop = loop;
     this.#story = story;
     this.#targets = targets;
+    this.clocks = new ProcessClocks(world);
+    this.members = new MemberChanges(world, loop, story);
     this.healed = new Promise((resolve) => {
       this.#heal = () => {
         this.healedAtMs = story.nowMs;
@@ -82,7 +97,10 @@ export class AppStrikes {
     for (const fault of faults) {
       const { at, atMs, nth = 1, process = 0 } = fault;
       if (at === undefined) {
-        this.#after(atMs, () => this.#begin(fault, this.#targets.find(process), ""));
+        const begin = () => this.#begin(fault, this.#targets.find(process), "");
+        // The program's very first reading of a clock must be wrong too.
+        if (fault.kind === "clock-skew" && atMs === 0) begin();
+        else this.#after(atMs, begin);
         continue;
       }
       const aimed = { fault, left: nth, seen: 0 };
@@ -134,24 +152,90 @@ export class AppStrikes {
     const { kind, outlastsTimeouts = false } = fault;
     const leastMs = outlastsTimeouts ? this.#timeoutMs * OUTLAST_FACTOR : 0;
     const forMs = Math.ceil(Math.max(fault.forMs, leastMs));
-    let end = (): void => undefined;
-    for (const target of targetsOf(fault, process)) {
-      this.struck.set(fault, fault);
-      if (!strikesCluster(fault)) this.#lasting.add(fault);
-      this.#story.headline(`${target} ${FAULTS[kind]} for ${forMs / 1000} s${where}`);
+    const begins = (subject: string, amount = ""): void => {
+      if (this.#isOver) return;
+      if (!this.struck.has(fault)) this.struck.set(fault, fault);
+      this.#story.headline(`${subject} ${FAULTS[kind]}${amount} for ${forMs / 1000} s${where}`);
+    };
+    if (changesMembers(kind)) {
+      this.hasLostMember ||= kind === "remove-member";
+      this.members.strike(fault, forMs, begins).then(
+        () => this.#finish(),
+        (error) => this.#loop.fail(error),
+      );
+    } else if (process === null && !strikesCluster(fault))
+      this.#endAfter(fault, forMs, () => undefined);
+    else if (kind.includes("clock"))
+      this.#endAfter(fault, forMs, this.#strikeClocks(fault, process, leastMs, begins));
+    else if (process === null || strikesCluster(fault)) {
+      for (const subject of listSubjects(fault)) begins(subject);
+      for (const twin of translateFault(kind, fault.nodes ?? ["leader"], forMs))
+        this.#world.strike(twin);
+      this.#endAfter(fault, forMs, () => undefined);
+    } else {
+      const nodes = this.#strikeOwnNodes(process, kind, forMs);
+      begins(
+        nodes.length === 0
+          ? process.name
+          : `${process.name}, with its node ${nodes.join(" and ")},`,
+      );
+      this.#lasting.add(fault);
+      if (kind === "deploy")
+        this.#targets.deploy(process, (start) => this.#endAfter(fault, forMs, start));
+      else if (kind === "stall") this.#stall(fault, process, forMs);
+      else {
+        process.isOutlasted ||= outlastsTimeouts;
+        this.#endAfter(fault, forMs, this.#strike(process, kind, forMs));
+      }
     }
-    if (strikesCluster(fault)) this.#strikeCluster(fault, forMs);
-    else if (process !== null && kind === "deploy") {
-      this.#targets.deploy(process, (start) => this.#endAfter(fault, forMs, start));
-      return;
-    } else if (process !== null && kind === "stall") {
-      this.#stall(fault, process, forMs);
-      return;
-    } else if (process !== null) {
-      process.isOutlasted ||= outlastsTimeouts;
-      end = this.#strike(process, kind, forMs);
+  }
+
+  /** Returns the function that sets the clocks right. A jump outlasts timeouts as a long fault does. */
+  #strikeClocks(
+    { kind, nodes, byMs: plannedMs = CLOCK_ERROR_MS, byPercent = DRIFT_PERCENT }: AppFault,
+    process: AppProcess | null,
+    leastMs: number,
+    begins: (subject: string, amount: string) => void,
+  ): () => void {
+    const byMs = Math.sign(plannedMs) * Math.ceil(Math.max(Math.abs(plannedMs), leastMs));
+    const distance = ` ${Math.abs(byMs) / 1000} s`;
+    const jump = `${distance} ${byMs < 0 ? "behind" : "ahead"}`;
+    if (kind === "clock-skew") {
+      begins("the clocks of all processes and nodes", distance);
+      return this.clocks.skew(byMs);
     }
-    this.#endAfter(fault, forMs, end);
+    if (process !== null && kind !== "node-clock-jump") {
+      const clock = this.clocks.find(process.name);
+      const drift = ` ${Math.abs(byPercent)} % too ${byPercent < 0 ? "slowly" : "fast"}`;
+      begins(process.name, setsClocks(kind) ? jump : drift);
+      return setsClocks(kind) ? clock.jump(byMs) : clock.drift(byPercent);
+    }
+    const ends = (nodes ?? (["leader"] as const)).map((node) => {
+      const { name, wallClock } = this.#world.datacenter.faults.find(node);
+      begins(name, jump);
+      return stepWall(wallClock, byMs);
+    });
+    return () => {
+      for (const end of ends) end();
+    };
+  }
+
+  /**
+   * A node crashes and freezes with the process that embeds it. Returns the names of such nodes. A long
+   * fault spares a node that the majority needs, or the test's own calls would time out.
+   */
+  #strikeOwnNodes(process: AppProcess, kind: AppFault["kind"], forMs: number): string[] {
+    const nodes = this.#targets.nodesIn(process);
+    const twins = translateFault(
+      kind,
+      nodes.map(({ place }) => place),
+      forMs,
+    );
+    const isLong = forMs > SHORT_MS_MAX;
+    if (twins.length === 0 || (isLong && !this.members.maybeSpare(nodes, forMs))) return [];
+    this.hasLostMember ||= isLong;
+    for (const twin of twins) this.#world.strike(twin);
+    return nodes.map(({ name }) => name);
   }
 
   /** The rest of the process goes on, and may commit. The crash at the end loses the step. */
@@ -165,17 +249,6 @@ export class AppStrikes {
       const start = process.isDead ? () => undefined : this.#targets.crash(process);
       this.#endAfter(fault, RESTART_MS, start);
     });
-  }
-
-  #strikeCluster({ kind, nodes }: AppFault, forMs: number): void {
-    const side: FaultTarget[] = nodes === undefined ? ["leader"] : [...nodes];
-    if (isolatesNodes(kind)) {
-      this.#world.strike({ kind: "partition", side, atMs: 0, forMs });
-      return;
-    }
-    const how = kind === "node-crash" ? "process" : "power";
-    for (const node of side)
-      this.#world.strike({ kind: "crash", node, how, effect: null, atMs: 0, downMs: forMs });
   }
 
   #endAfter(fault: AppFault, forMs: number, end: () => void): void {
@@ -219,9 +292,9 @@ export class AppStrikes {
   }
 }
 
-/** The subject of each line that the story gets for a fault. */
-function targetsOf(fault: AppFault, process: AppProcess | null): string[] {
-  if (!strikesCluster(fault)) return process === null ? [] : [process.name];
-  const names = fault.nodes?.map(nameOf) ?? ["the cluster's leader"];
-  return fault.kind === "partition" ? [names.join(", ")] : names;
+/** The subject of each line that the story gets for a fault of the cluster. */
+function listSubjects({ kind, nodes }: AppFault): string[] {
+  if (kind.endsWith("-links")) return ["all links"];
+  const names = nodes?.map(nameOf) ?? ["the cluster's leader"];
+  return kind === "partition" ? [names.join(", ")] : names;
 }
