@@ -57,7 +57,7 @@ export function warnOfGaps(outcome: AppOutcome): void {
   // The faults themselves may have delayed a process by this much.
   const delayMs = struck.reduce((sum, { forMs }) => sum + forMs, 0);
   for (const { name } of services) {
-    const first = visits.find(({ process }) => process === name);
+    const first = visits.find(({ process, point }) => process === name && point !== "clock");
     if (first !== undefined && first.ms >= AIM_MS + delayMs)
       warnOfWeakTest(
         `"${name}" begins its work after drawn faults have stopped waiting. Use exploreApp, which aims at that work.`,
