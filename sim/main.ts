@@ -115,7 +115,7 @@ export function makeCommand(): Command {
     .addOption(
       rare(
         "--shrink <seconds>",
-        `shrink a failure for this time (default: ${SHRINK_SECONDS}; 0 with --plan)`,
+        `shrink a failure for about this time (default: ${SHRINK_SECONDS}; 0 with --plan)`,
       ).argParser(parseWhole),
     )
     .addOption(rare("--check", "run several times, and find the first event that differs"))

@@ -16,15 +16,15 @@ import { DEFAULT_PROFILE, type FaultProfile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import type { RunReport } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
+import { shrinkWithinBudget } from "../shrink/shrink-budget.ts";
 import { fingerprintOf, type RunPlan, sizeOf } from "../shrink/shrink-failure.ts";
-import { shrinkInTime } from "../shrink/shrink-time.ts";
 import { type Print, printLine, SIM_COMMAND } from "./command-line.ts";
 
 /** The default of `--shrink`. */
 export const SHRINK_SECONDS = 10;
 const SHRINK_RUNS_MAX = 5000;
-/** On a busy machine the time would be over before the first gain. Long runs get no such promise. */
-const SHRINK_RUNS_MIN = 12;
+/** These usually suffice to leave out the needless workloads. Long runs get no such promise. */
+const SHRINK_RUNS_MIN = 20;
 const LONG_RUN_EVENTS = 50_000;
 /** A longer plan is only saved. */
 const PLAN_LINES_MAX = 14;
@@ -145,7 +145,7 @@ async function shrinkBriefly(
   }
   const runsMin = report.events < LONG_RUN_EVENTS ? SHRINK_RUNS_MIN : 0;
   const limits = { seconds, runs: SHRINK_RUNS_MAX, runsMin };
-  const shrinking = await shrinkInTime(plan, runPlanAsync, limits, undefined, report);
+  const shrinking = await shrinkWithinBudget(plan, runPlanAsync, limits, undefined, report);
   return shrinking?.shrunk.isSmaller === true ? shrinking.shrunk : null;
 }
 
@@ -212,6 +212,6 @@ function save({ plan, name, mutant }: NamedRun, label: string, isMinimal: boolea
     return `${label}: the plan could not be saved: ${(error as Error).message}`;
   }
   const flags = `--plan ${quoted(file)}`;
-  const more = `\n        the time was over; to shrink it further: ${commandOf({ flags: `shrink ${flags}`, mutant })}`;
+  const more = `\n        its runs were used up; to shrink it further: ${commandOf({ flags: `shrink ${flags}`, mutant })}`;
   return `${`${label}:`.padEnd(7)} ${commandOf({ flags, mutant })}${isMinimal ? "" : more}`;
 }

@@ -14,8 +14,8 @@ import { DEFAULT_PROFILE, type FaultProfile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
+import { type Shrinking, shrinkWithinBudget } from "../shrink/shrink-budget.ts";
 import { type RunPlan, sizeOf } from "../shrink/shrink-failure.ts";
-import { type Shrinking, shrinkInTime } from "../shrink/shrink-time.ts";
 import {
   BadArgument,
   PROGRESS_AFTER_MS,
@@ -66,11 +66,11 @@ export function makeCommand(): Command {
     .option("--plan <file>", "shrink a plan file, such as scenarios/*/*.json")
     .option("--mutant <name>", "add this bug first; without a seed, shrink the first that fails")
     .option("--out <file>", "where to save the plan (default: .cairn/shrunk/NAME.json)")
-    .option("--seconds <count>", "stop after this time", parseCount, 60)
+    .option("--seconds <count>", "stop after runs that usually take this time", parseCount, 60)
     .option("--runs <count>", "stop after this number of runs", parseCount, 5000)
     .addHelpText(
       "after",
-      `\nExample:\n  ${SIM_COMMAND} shrink --seed 42\n\nExit: 0 shrunk, 4 nothing failed or no time to shrink, 64 usage`,
+      `\nExample:\n  ${SIM_COMMAND} shrink --seed 42\n\nExit: 0 shrunk, 4 nothing failed or too few runs, 64 usage`,
     );
   return addHelpAll(command);
 }
@@ -130,7 +130,7 @@ async function shrinkOne(
       ? `--seed ${plan.seed}${options.profile === undefined ? "" : flagOf(options.profile)}`
       : `--plan ${quoted(options.plan)}`;
   const shrinking = await unlessItHangs({ plan, name, flags, mutant: options.mutant }, print, () =>
-    shrinkInTime(plan, run, options, makeProgress(name)),
+    shrinkWithinBudget(plan, run, options, makeProgress(name)),
   );
   clearProgress();
   if (shrinking === null) {
@@ -139,9 +139,7 @@ async function shrinkOne(
   }
   const { shrunk } = shrinking;
   const limit = shrunk.runs >= options.runs ? "--runs" : "--seconds";
-  const end = shrunk.isMinimal
-    ? ""
-    : `; it ran out of ${limit === "--runs" ? "runs" : "time"} (${limit})`;
+  const end = shrunk.isMinimal ? "" : `; it ran out of runs (${limit})`;
   const { violation } = shrunk.report;
   const shown = violation && { ...violation, facts: withSourceLines(violation.facts) };
   const failure = describeViolation({ ...shrunk.report, violation: shown });

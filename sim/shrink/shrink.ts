@@ -12,6 +12,7 @@ import {
   rungsOf,
   type Simplification,
   specialsOf,
+  withFewerFuzzers,
   withFewerNodes,
   withLessSettling,
 } from "./shrink-ladders.ts";
@@ -105,6 +106,10 @@ class Shrinking {
   }
 
   *steps(): ShrinkSteps {
+    // These steps come first, because a short budget should at least leave out whole subjects.
+    yield* this.#tryFirst(withFewerFuzzers(this.#best));
+    yield* this.#cut();
+    yield* this.#dropKinds();
     yield* this.#reduce();
     // Most steps lose a failure that depends on rare timing, because they change everything that
     // follows. Another seed may bring it back.
@@ -221,6 +226,29 @@ class Shrinking {
       "times" in row ? { ...row, times: count(row.times) } : row,
     );
     return yield* this.#maybeKeep({ ...this.#best, operations });
+  }
+
+  /** Leaves out all programs and operations of some kinds. Plain appends are needed most, so they go last. */
+  *#dropKinds(): ShrinkSteps {
+    const { operations, programs = [] } = this.#best;
+    const listKinds = (rows: readonly { kind: string }[]) => rows.map(({ kind }) => kind);
+    const others = new Set([...listKinds(operations), ...listKinds(programs)]);
+    others.delete("append");
+    const kinds = [...others];
+    const drops = dropsOf(kinds.length);
+    for (let drop = drops.next(); drop.done !== true;) {
+      const [start, end] = drop.value;
+      const isLeft = ({ kind }: { readonly kind: string }) =>
+        !kinds.slice(start, end).includes(kind);
+      const best = this.#best;
+      const isKept = yield* this.#maybeKeep({
+        ...best,
+        operations: best.operations.filter(isLeft),
+        ...(best.programs && { programs: best.programs.filter(isLeft) }),
+      });
+      if (isKept) kinds.splice(start, end - start);
+      drop = drops.next(isKept);
+    }
   }
 
   *#dropRows(list: RowList): ShrinkSteps {

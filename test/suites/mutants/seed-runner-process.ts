@@ -3,7 +3,7 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 import path from "node:path";
-
+import { BadArgument } from "../../../sim/commands/command-line.ts";
 import { ENGINE_OPTIONS } from "../../../sim/commands/seed-pool.ts";
 import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import type { Build } from "./build.ts";
@@ -42,8 +42,12 @@ export class SeedRunnerProcess {
   async #start(): Promise<ChildProcess> {
     const program = path.join(this.#build.dist, "test/suites/mutants/seed-runner.js");
     const child = fork(program, { execArgv: [...ENGINE_OPTIONS] });
-    if ((await nextReply(child)) === null) throw new Error("the edited build does not load");
-    return child;
+    if ((await nextReply(child)) !== null) return child;
+    throw new BadArgument(
+      child.killed
+        ? `the edited build has not started within ${TIMEOUT_MS / 1000} s; try again when the machine is less busy`
+        : "the edited build does not load; its error is above",
+    );
   }
 }
 
