@@ -75,23 +75,25 @@ test("a jump moves only the wall clock of its process, also across a restart, un
 test.each([
   [-20, 1250],
   [25, 800],
-])("with a drift of %i percent, a second of the process takes %i ms", (byPercent, trueMs) =>
-  simulateApp(
-    planWith({ kind: "clock-drift", at: "clock", forMs: 5000, byPercent }),
-    async ({ spawn, now, healed }) => {
-      await spawn("a", async () => {
-        const began = [Date.now(), performance.now(), now()] as const;
-        await sleep(1000);
-        expect([Date.now() - began[0], performance.now() - began[1], now() - began[2]]).toEqual([
-          1000,
-          1000,
-          trueMs,
-        ]);
-        await healed;
-        expect(Date.now()).toBe(now());
-      });
-    },
-  ),
+])(
+  "with a drift of %i percent, a second of the process takes %i ms",
+  async (byPercent, trueMs) =>
+    void (await simulateApp(
+      planWith({ kind: "clock-drift", at: "clock", forMs: 5000, byPercent }),
+      async ({ spawn, now, healed }) => {
+        await spawn("a", async () => {
+          const began = [Date.now(), performance.now(), now()] as const;
+          await sleep(1000);
+          expect([Date.now() - began[0], performance.now() - began[1], now() - began[2]]).toEqual([
+            1000,
+            1000,
+            trueMs,
+          ]);
+          await healed;
+          expect(Date.now()).toBe(now());
+        });
+      },
+    )),
 );
 
 test("under a skew all clocks differ, and a process shares that of the node that it embeds", () =>
@@ -146,19 +148,24 @@ test.each<Pick<AppFault, "kind" | "nodes">>([
   { kind: "lossy-links" },
   { kind: "slow-links" },
   { kind: "slow-disk", nodes: [0, 1, 2] },
-])("$kind slows appends down, which still happen once", (fault) =>
-  simulateApp(planWith({ ...fault, atMs: 1000, forMs: 20_000 }), async ({ connect }) => {
-    const client = connect();
-    const timeAppends = async () => {
-      const began = Date.now();
-      for (let count = 0; count < 20; count++) await client.append([{ value: "a" }]);
-      return Date.now() - began;
-    };
-    const usualMs = await timeAppends();
-    await sleep(1000);
-    expect(await timeAppends()).toBeGreaterThan(3 * usualMs);
-    expect(await client.checkTail()).toBe(40);
-  }),
+])(
+  "$kind slows appends down, which still happen once",
+  async (fault) =>
+    void (await simulateApp(
+      planWith({ ...fault, atMs: 1000, forMs: 20_000 }),
+      async ({ connect }) => {
+        const client = connect();
+        const timeAppends = async () => {
+          const began = Date.now();
+          for (let count = 0; count < 20; count++) await client.append([{ value: "a" }]);
+          return Date.now() - began;
+        };
+        const usualMs = await timeAppends();
+        await sleep(1000);
+        expect(await timeAppends()).toBeGreaterThan(3 * usualMs);
+        expect(await client.checkTail()).toBe(40);
+      },
+    )),
 );
 
 /** Every member runs a process that appends, and reads its own machine. */
