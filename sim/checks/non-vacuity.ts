@@ -31,36 +31,55 @@ export function meetsAllFaults(run: CountedRun): boolean {
 }
 
 /**
- * How many runs of a batch must have done so, in per cent. Some plans have fewer faults,
- * which would disturb a rare situation.
+ * A batch is judged by tests of significance, because the shares of its runs scatter: 68 % of 300
+ * healthy runs have met all faults, and 0 of 2 may. A healthy generator fails each test with at most this
+ * probability, at any size of batch.
  */
-export const FAULTS_MET_PERCENT_MIN = 70;
-/** The most runs without a leader or an acknowledged append, in per cent. */
-const EMPTY_PERCENT_MAX = 10;
+const FALSE_ALARM_MAX = 1e-4;
 
-/** Why the batch proves too little; null if it proves enough. */
-export function describeWeakBatch(runs: readonly CountedRun[]): string | null {
-  const telling = runs.filter(meetsAllFaults).length;
-  if (telling * 100 >= runs.length * FAULTS_MET_PERCENT_MIN) return null;
-  const met = DANGERS.map(([danger, wasMet]) => `${danger} in ${runs.filter(wasMet).length}`);
-  return (
-    `only ${telling} of ${runs.length} runs met all faults, and ${FAULTS_MET_PERCENT_MIN} % must: ` +
-    met.join(", ")
-  );
+/** Whether so many of the runs are too many to be chance, if each is one of them with this probability. */
+export function exceedsChance(count: number, runs: number, probability: number): boolean {
+  // The upper tail of the binomial distribution. Its terms are kept as logarithms, which do not underflow.
+  const logOdds = Math.log(probability / (1 - probability));
+  let [logTerm, tail] = [runs * Math.log(probability), 0];
+  for (let hits = runs; hits >= count; hits--) {
+    tail += Math.exp(logTerm);
+    logTerm += Math.log(hits / (runs - hits + 1)) - logOdds;
+  }
+  return tail < FALSE_ALARM_MAX;
 }
 
 /**
- * Why the batch proves nothing, given how many of its runs did not; null if it does. About one run
- * in a thousand loses its founder before the nodes have met, or all its clients.
+ * A healthy generator meets all faults in at least this share of its runs, in per cent. The default
+ * profile does in about 70: its other plans leave out faults that would disturb a rare situation.
  */
+const FAULTS_MET_PERCENT_MIN = 55;
+
+/** Why the batch shows a broken generator; null if it does not. */
+export function describeWeakBatch(runs: readonly CountedRun[]): string | null {
+  // One node counts as partitioned, which would hide that larger clusters no longer are.
+  const clusters = runs.filter(({ nodes }) => nodes > 1);
+  const weak = [runs, clusters].find((some) => {
+    const tame = some.filter((run) => !meetsAllFaults(run)).length;
+    return exceedsChance(tame, some.length, 1 - FAULTS_MET_PERCENT_MIN / 100);
+  });
+  if (weak === undefined) return null;
+  const share = `${weak.filter(meetsAllFaults).length} of ${weak.length} runs${weak === runs ? "" : " of several nodes"}`;
+  const met = DANGERS.map(([danger, wasMet]) => `${danger} in ${weak.filter(wasMet).length}`);
+  return `only ${share} met all faults, too far below ${FAULTS_MET_PERCENT_MIN} % to be chance: ${met.join(", ")}`;
+}
+
+/** About one run in a thousand loses its founder before the nodes have met, or all its clients. */
+const EMPTY_PERCENT_MAX = 2;
+
+/** Why the batch proves nothing, given how many of its runs did not; null if it does. */
 export function describeEmptyRuns(mute: number, runs: number): string | null {
-  if (mute * 100 <= runs * EMPTY_PERCENT_MAX) return null;
+  const provesNothing = runs > 0 && mute === runs;
+  if (!provesNothing && !exceedsChance(mute, runs, EMPTY_PERCENT_MAX / 100)) return null;
   return `${mute} of ${runs} runs had no leader, or no acknowledged append`;
 }
 
-/** In a smaller batch, a few excused runs are a large share by chance. */
-const EXCUSED_RUNS_MIN = 100;
-/** The most excused runs, in per cent. Two profiles destroy the disks of a majority on purpose. */
+/** The most excused runs of a healthy generator, in per cent. Two profiles destroy the disks of a majority on purpose. */
 const EXCUSED_PERCENT_MAX = 5;
 const EXCUSED_PERCENTS_MAX: Partial<Record<FaultProfile, number>> = { operator: 35, unbounded: 90 };
 
@@ -71,8 +90,8 @@ export function describeExcusedRuns(
   runs: number,
 ): string | null {
   const percentMax = EXCUSED_PERCENTS_MAX[profile] ?? EXCUSED_PERCENT_MAX;
-  if (runs < EXCUSED_RUNS_MIN || excused * 100 <= runs * percentMax) return null;
-  return `${excused} of ${runs} runs were excused, and at most ${percentMax} % may be`;
+  if (!exceedsChance(excused, runs, percentMax / 100)) return null;
+  return `${excused} of ${runs} runs were excused, too far above ${percentMax} % to be chance`;
 }
 
 /** A batch of this size must reach the common situations. CI runs one. */

@@ -49,23 +49,68 @@ describe("a batch", () => {
     ...Array.from({ length: tame }, () => runOf({ ...TELLING, acked: 7 })),
   ];
 
-  it("is sufficient if four runs in five are significant", () => {
-    expect(describeWeakBatch(batch(4, 1))).toBeNull();
-    expect(describeWeakBatch(batch(70, 30))).toBeNull();
+  /** The fewest runs that must meet all faults. */
+  const findLeast = (runs: number) => {
+    let telling = 0;
+    while (describeWeakBatch(batch(telling, runs - telling)) !== null) telling++;
+    return telling;
+  };
+
+  /** The exact probability of fewer than `least` hits, by Pascal's triangle. */
+  const chanceOfFewer = (least: number, runs: number, share: number) => {
+    let chances = [1];
+    for (let run = 0; run < runs; run++)
+      chances = [...chances, 0].map(
+        (own, hits) => own * (1 - share) + (chances[hits - 1] ?? 0) * share,
+      );
+    return chances.slice(0, least).reduce((sum, each) => sum + each, 0);
+  };
+
+  it("passes with the counts of the 300 seeds from 64200000, of which 68 % met all faults", () => {
+    expect(describeWeakBatch(batch(204, 96))).toBeNull();
   });
 
-  it("may have runs that prove nothing, but not more than one in ten", () => {
+  it.each([1, 2, 5, 12, 20, 50, 100, 300, 1000])(
+    "of %i healthy runs is called weak less than once in 100,000 times",
+    (runs) => expect(chanceOfFewer(findLeast(runs), runs, 0.68)).toBeLessThan(1e-5),
+  );
+
+  it.each([
+    [12, 0],
+    [50, 0.1],
+    [100, 0.2],
+    [300, 0.34],
+  ])("of %i runs is called weak if the generator reaches only a share of %f", (runs, share) => {
+    expect(chanceOfFewer(findLeast(runs), runs, share)).toBeGreaterThan(0.99);
+  });
+
+  it("is judged rightly at sizes whose probabilities underflow", () => {
+    expect(describeWeakBatch(batch(68_000, 32_000))).toBeNull();
+    expect(describeWeakBatch(batch(54_000, 46_000))).not.toBeNull();
+  });
+
+  it("names the missing kind of fault", () => {
+    expect(describeWeakBatch(batch(30, 70))).toBe(
+      "only 30 of 100 runs met all faults, too far below 55 % to be chance: a change of leader in 100, " +
+        "20 acknowledged appends in 30, a crash that lost unsynced bytes in 100, a partition in 100",
+    );
+  });
+
+  it("is weak without partitions, however many runs of one node it has", () => {
+    const uncut = (nodes: number) =>
+      new Array(12).fill(runOf({ ...TELLING, partitions: 0 }, nodes));
+    expect(describeWeakBatch(uncut(1))).toBeNull();
+    expect(describeWeakBatch([...uncut(1), ...uncut(3)])).toMatch(
+      /^only 0 of 12 runs of several nodes .* a partition in 0$/,
+    );
+  });
+
+  it("may have a few runs that prove nothing, but not only such runs", () => {
     expect(describeEmptyRuns(0, 1)).toBeNull();
-    expect(describeEmptyRuns(10, 100)).toBeNull();
+    expect(describeEmptyRuns(1, 2)).toBeNull();
+    expect(describeEmptyRuns(5, 100)).toBeNull();
     expect(describeEmptyRuns(11, 100)).toMatch(/^11 of 100 runs had no leader/);
     expect(describeEmptyRuns(1, 1)).not.toBeNull();
-  });
-
-  it("is insufficient below that, and names the missing kind of fault", () => {
-    expect(describeWeakBatch(batch(69, 31))).toBe(
-      "only 69 of 100 runs met all faults, and 70 % must: a change of leader in 100, " +
-        "20 acknowledged appends in 69, a crash that lost unsynced bytes in 100, a partition in 100",
-    );
   });
 });
 

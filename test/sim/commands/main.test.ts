@@ -6,12 +6,11 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { describeWeakBatch } from "../../../sim/checks/non-vacuity.ts";
 import { main } from "../../../sim/main.ts";
 import { describeOutcome, describeViolation } from "../../../sim/observe/report.ts";
 import { planOf } from "../../../sim/plan/plan.ts";
 import { EXIT_CODES, runPlan } from "../../../sim/run.ts";
-import { drawSeed, runPlanAsync } from "../../../sim/sim.ts";
+import { buildBroken } from "../../suites/mutants/build.ts";
 
 const SCENARIO = fileURLToPath(
   new URL("../../../scenarios/elections/vote-forgotten-by-power-loss.json", import.meta.url),
@@ -207,16 +206,29 @@ describe("npm run sim", () => {
     expect(lines[1]).toMatch(
       /^3 seeds in \d+\.\d s, 1 job: \d+\.\d seeds\/s, \d+ events\/s, simulated : wall \d+ : 1$/,
     );
-    expect(lines.at(-1)).toMatch(code === 0 ? /^PASS 3 seeds/ : /^UNKNOWN 3 seeds: only \d of 3/);
+    expect([code, lines.at(-1)]).toEqual([0, "PASS 3 seeds, no failing seed"]);
   });
 
-  test("exits with 4 if too few runs of a batch met all faults", async () => {
-    let seed = 32;
-    while (describeWeakBatch([await runPlanAsync(drawSeed(`${seed}`, "quick"))]) === null) seed++;
-    const { code, lines } = await run("--seeds", "1", "--from", `${seed}`, "--verbose");
-    expect(lines).toContain("runs that reached:");
-    expect(code).toBe(4);
-  });
+  test("exits with 4 if the generator has lost its faults", async () => {
+    const broken = await buildBroken({
+      name: "plans-without-faults",
+      file: "sim/plan/swarm.ts",
+      find: "mishaps: this.#faults.toSorted(",
+      replace: "mishaps: [].toSorted(",
+    });
+    onTestFinished(broken.remove);
+    const args = ["--seeds", "20", "--profile", "one-node", "--verbose"];
+    const { status, stdout } = spawnSync(
+      process.execPath,
+      [`${broken.dist}/sim/main.js`, ...args],
+      {
+        encoding: "utf8",
+      },
+    );
+    expect(stdout).toContain("runs that reached:");
+    expect(stdout).toMatch(/^UNKNOWN 20 seeds: only \d of 20 runs met all faults/m);
+    expect(status).toBe(4);
+  }, 600_000);
 
   test("prints one report for each seed with --json", async () => {
     const { lines } = await run("--seeds", "3", "--from", "14", "--json");

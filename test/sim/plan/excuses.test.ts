@@ -139,10 +139,12 @@ test("nodes with intact disks are not excused by what they report", () => {
   expect(new World(planOf({ ...PLAN, mishaps: [] }), [lying]).run().kind).toBe("liveness");
 });
 
-test("a large batch with many excused runs proves too little", () => {
+test("a batch with many excused runs proves too little", () => {
   expect(describeExcusedRuns("quick", 30, 200)).not.toBeNull();
   expect(describeExcusedRuns("quick", 3, 200)).toBeNull();
   expect(describeExcusedRuns("quick", 3, 10)).toBeNull();
+  expect(describeExcusedRuns("quick", 6, 100)).toBeNull();
+  expect(describeExcusedRuns("quick", 10, 10)).not.toBeNull();
 });
 
 test("a corrupt checkpoint damages a log only if no other knows of the trim at its start", () => {
