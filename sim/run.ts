@@ -7,6 +7,7 @@ import { whyEmpty } from "./checks/non-vacuity.ts";
 import { withOldValues } from "./checks/old-history.ts";
 import { CountingMachines } from "./checks/state/counting-machine.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
+import { Expectations, type MissedExpectations } from "./expected/expectations.ts";
 import { SoloRuns } from "./fuzzers/solo-runs.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
 import { withDeterminismGuard } from "./observe/determinism-guard.ts";
@@ -56,6 +57,8 @@ export interface RunReport {
   readonly counts: Counts;
   /** How often the run reached each rare situation. */
   readonly marks: MarkCounts;
+  /** What the plan expects and the run has not shown. The verdict is then "unknown". */
+  readonly missed?: MissedExpectations;
   /** With a state machine of yours: how often the nodes have called `apply` and `restore`. */
   readonly machine?: { readonly applies: number; readonly restores: number };
 }
@@ -97,11 +100,13 @@ export function prepareRun<M extends StateMachine>(
   const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
   const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
   const watch = runWatcher();
+  const expectations = (plan.situation ?? plan.outcome) && new Expectations(plan);
   const watchers = [
     tally,
     marks,
     marks.subjects,
     { excused },
+    ...(expectations?.observers ?? []),
     ...observers,
     ...(watch === undefined ? [] : [watch]),
     ...(machines === null ? [] : [machines]),
@@ -112,7 +117,9 @@ export function prepareRun<M extends StateMachine>(
   const world: World = new World(plan, all, machineOf, values, tape);
   const reportOf = (verdict: RunVerdict): RunReport => {
     const { counts } = tally;
-    const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;
+    const hasPassed = verdict.kind === "pass";
+    const missed = hasPassed && expectations?.findMissed({ count: counts, mark: marks.counts });
+    const isVacuous = hasPassed && (whyEmpty(counts) !== null || Boolean(missed));
     return {
       seed: plan.seed,
       nodes: plan.nodes,
@@ -126,6 +133,7 @@ export function prepareRun<M extends StateMachine>(
       simulatedMs: Math.round(world.now / 1000),
       counts,
       marks: marks.counts,
+      ...(missed && { missed }),
       ...(machines instanceof MachineWatch && { machine: machines.calls }),
     };
   };

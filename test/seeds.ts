@@ -18,17 +18,15 @@ export function situation(assertions: () => void): void {
 /**
  * Calls `attempt` with `first`, then with `first-2` and so on, until it reaches its `situation`. Any
  * other failure ends the test. So assertions before the situation must hold for every seed, and those
- * after it for the first seed that reaches it. A `known` seed is tried before all others, and only
- * saves time.
+ * after it for the first seed that reaches it.
  */
 export async function trySeeds<Result>(
   first: string,
   attempt: (seed: string) => Result | Promise<Result>,
-  known = first,
 ): Promise<Result> {
   const later = Array.from({ length: SEEDS_MAX - 1 }, (_, nth) => `${first}-${nth + 2}`);
   let missed: unknown;
-  for (const seed of new Set([known, first, ...later])) {
+  for (const seed of [first, ...later]) {
     try {
       return await attempt(seed);
     } catch (error) {

@@ -13,6 +13,9 @@ import type * as node from "../../src/core/ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../../src/core/ports/client-requests.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
 
+/** Each service has this many request ids. The first such range is that of the raw clients. */
+export const REQUEST_IDS = 2 ** 22;
+
 /** Without `topic`: the default one. A fault of the partition is the answer. */
 export interface ShortFetch extends Omit<node.FetchPart, "topic"> {
   readonly kind: "fetch";

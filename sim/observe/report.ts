@@ -123,7 +123,12 @@ export function describeLosses({ losses, counts }: RunReport): string[] {
 export function describeViolation(
   report: Pick<RunReport, "verdict" | "violation"> & Partial<RunReport>,
 ): string[] {
-  const { violation, verdict, counts } = report;
+  const { violation, verdict, counts, missed } = report;
+  if (missed !== undefined)
+    return [
+      `unknown: the run lacks the ${missed.part} that its plan names`,
+      ...describeFacts(missed.lines),
+    ];
   if (verdict === "unknown") {
     const why = (counts && whyEmpty(counts)) ?? "no fault of the plan has struck";
     return [`unknown: ${why}, so the run proves nothing`];

@@ -21,12 +21,13 @@ import { type CheckFinding, firstOf, violated } from "../checks/violation.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { ShortAnswer } from "../cluster/requests.ts";
+import { REQUEST_IDS } from "../cluster/requests.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { addressOf } from "../world/server.ts";
 import type { RunVerdict, World } from "../world.ts";
 import { EventLoop } from "./event-loop.ts";
 import { KafkaSocket } from "./kafka/kafka-socket.ts";
-import { NodeService, REQUEST_IDS } from "./node-service.ts";
+import { NodeService } from "./node-service.ts";
 import { type ChannelParts, type ProcessLine, SimChannel } from "./sim-channel.ts";
 import { watchClient } from "./watched-client.ts";
 

@@ -11,8 +11,8 @@ import type { RecordId } from "../clients/history.ts";
 import { recordsIn } from "../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../clients/sim-record.ts";
 import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
+import { REQUEST_IDS } from "../cluster/requests.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
-import { REQUEST_IDS } from "./node-service.ts";
 
 type Appended = Extract<ShortAnswer, { kind: "appended" }>;
 

@@ -1,6 +1,7 @@
 // Shrinks the plan of a failing run, and decides which smaller plans count as the same failure and
 // how long they may run.
 
+import { withoutExpectations } from "../expected/expectations.ts";
 import { isFrame } from "../observe/format.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -70,7 +71,7 @@ export async function shrinkFailure(
   const isSmaller = shrunk.plan !== plan;
   return {
     ...shrunk,
-    plan: { ...shrunk.plan, why },
+    plan: { ...withoutExpectations(shrunk.plan), why },
     isSmaller,
     before,
     report: best.report,

@@ -31,7 +31,7 @@ export function assertPlan(plan: Plan): void {
     const report = runPlan(plan);
     // Single drawn plans may miss by design, and cause only a warning.
     if (report.verdict === "unknown" && isWritten(plan))
-      throw new Error(describeViolation(report).join());
+      throw new Error(describeViolation(report).join("\n"));
     if (report.violation === null) return;
   } finally {
     stop();

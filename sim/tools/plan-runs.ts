@@ -67,7 +67,9 @@ class Proof extends BegunFaults {
 
   judge(report: RunReport): RunReport {
     const { verdict, counts, machine } = report;
-    if (verdict === "unknown") warnOfWeakTest(`a run proves nothing, because ${whyEmpty(counts)}`);
+    if (report.missed !== undefined) warnOfWeakTest(describeViolation(report).join("\n"));
+    else if (verdict === "unknown")
+      warnOfWeakTest(`a run proves nothing, because ${whyEmpty(counts)}`);
     if (report.violation !== null)
       noteFailure(
         this.#plan,

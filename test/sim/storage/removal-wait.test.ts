@@ -3,6 +3,7 @@
 
 import { expect, test } from "vitest";
 import { readPlan } from "../../../sim/commands/command-line.ts";
+import { withoutExpectations } from "../../../sim/expected/expectations.ts";
 import type { ScriptedRequest } from "../../../sim/plan/script.ts";
 import { runPlanAsync } from "../../../sim/run-async.ts";
 import { runScript, type ScriptTools } from "../../../sim/scripts/run-script.ts";
@@ -86,7 +87,7 @@ test("a wait of 0 erases at once, also what is waiting already", () =>
 test("full disks are freed without a backup", async () => {
   const plan = readPlan("scenarios/full-disks/small-disks-fill-and-are-freed.json");
   const options = { ...plan.options, hasScheduledBackups: true };
-  const { verdict, violation } = await runPlanAsync({ ...plan, options });
+  const { verdict, violation } = await runPlanAsync({ ...withoutExpectations(plan), options });
   expect([verdict, violation]).toEqual(["pass", null]);
 });
 

@@ -11,6 +11,10 @@ import type { RunEnding } from "../timeline.ts";
 export function describeEnding(report: RunReport): RunEnding {
   const { violation, events, digest, nodes, excuse, losses } = report;
   const note = `${events} events, digest ${digest}`;
+  if (report.missed !== undefined) {
+    const headline = `No promise is broken, but the run lacks the ${report.missed.part} that its plan names.`;
+    return { isGood: false, headline, facts: report.missed.lines, note };
+  }
   if (violation === null) {
     const facts = [...(excuse === null ? [] : [`No recovery was required: ${excuse}`]), ...losses];
     return { isGood: true, headline: describePass(report), facts, note };
