@@ -1,6 +1,7 @@
 // `npm run sim`: runs seeds, plans, mutants or recordings, and prints the result. The exit code is
 // the verdict.
 
+import path from "node:path";
 import { Command, Option } from "commander";
 import { quoted } from "../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
@@ -185,7 +186,13 @@ async function run(options: Options, print: Print): Promise<number> {
 /** Checks the output files before the run, which may take minutes. */
 async function prepareFiles(options: Options): Promise<RunOptions> {
   const { draw, trace, page } = options;
-  if (draw !== undefined) prepareOutput("--draw", draw);
+  if (draw !== undefined) {
+    if (!/^(\.svg)?$/i.test(path.extname(draw)))
+      throw new BadArgument(
+        `--draw: the picture is SVG, so name it ${draw.replace(/[^.]*$/, "svg")}`,
+      );
+    prepareOutput("--draw", draw);
+  }
   if (trace !== undefined) prepareOutput("--trace", trace);
   return page === undefined ? options : { ...options, pageFile: await preparePage(page) };
 }

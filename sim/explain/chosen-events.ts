@@ -61,7 +61,7 @@ const REQUEST_KINDS: Readonly<Record<string, string>> = {
 /** These concern the whole cluster, whichever node they happen on. */
 const SHARED_KINDS = /^(entry|store)$/;
 const LANDMARK_KINDS =
-  /^(start|crash|stop|pause|resume|cut|mend|heal|fault|rot|warning|write-lost|disk-(lost|replaced))$/;
+  /^(start|crash|stop|pause|resume|cut|mend|heal|fault|rot|damage|warning|write-lost|disk-(lost|replaced))$/;
 const LANDMARK_WORDS =
   /truncat|install|: failed, (?!ENOENT)|^term [1-9]|(?<!^term 0, )becomes (leader|follower)/;
 const PROGRAM_FAULTS = /is cut off|is connected again|has lost partition|meets the fault/;
@@ -233,11 +233,8 @@ function findRequest(events: readonly PastEvent[], answer: PastEvent): PastEvent
   return request === undefined ? [] : [request];
 }
 
-/** A fault belongs to no node, but may name the place of one. */
-function concerns({ node, kind, what }: PastEvent, nodes: readonly string[]): boolean {
-  if (node !== null) return nodes.includes(node) || SHARED_KINDS.test(kind);
-  const place = kind === "fault" ? /, node (\d+)/.exec(what)?.[1] : undefined;
-  return place === undefined || nodes.includes(`n${place}`);
+function concerns({ node, kind }: PastEvent, nodes: readonly string[]): boolean {
+  return node === null || nodes.includes(node) || SHARED_KINDS.test(kind);
 }
 
 /** An operation of the disk is shown when it is done, or else when it was submitted. */

@@ -1,15 +1,16 @@
 // Collects what a drawing of a run shows (sim/observe/drawing.ts).
 
 import type { Instant, LogIndex, NodeId, Term } from "../../src/core/base/ids.ts";
-import type { RaftStatus, Role } from "../../src/core/raft/protocol.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { CallOutcome, HistoryCall } from "../clients/history.ts";
-import type { PlannedFault } from "../plan/plan.ts";
-import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
+import { narrate } from "../story/narrator.ts";
+import { findRole, type ShownRole } from "../story/roles.ts";
+import { STORY_KINDS, type StoryEvent } from "../story/story-event.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 import { Starvation } from "./starvation.ts";
 
-/** The role of a node for a while. A follower without a vote is a learner. */
-export type LaneRole = Role | "learner" | "down" | "paused" | "failed";
+/** The role of a node for a while. */
+export type LaneRole = ShownRole | "down" | "paused" | "failed";
 
 /** Lasts until the next one of the same node. */
 export interface Stretch {
@@ -30,7 +31,7 @@ export interface Track {
   readonly clusters: { readonly at: Instant; readonly number: number }[];
   readonly stretches: Stretch[];
   /** Crashes and damage. */
-  readonly incidents: FormattedEvent[];
+  readonly incidents: { readonly at: Instant; readonly event: StoryEvent }[];
   readonly extents: DrawnLogEnd[];
   /** When the node was starved of CPU. It keeps its role meanwhile. */
   readonly starved: { readonly begin: Instant; end: Instant | null }[];
@@ -46,26 +47,29 @@ export interface DrawnCut {
 }
 
 /** The kinds of events in which something happens to a node. */
-const INCIDENTS = ["crash", "stop", "disk-lost", "disk-replaced", "write-lost", "rot"];
+const INCIDENTS = ["crash", "stop", "disk-lost", "disk-replaced", "write-lost", "rot", "damage"];
 
 export class DrawingRecorder implements Observer {
   readonly tracks: Track[] = [];
   readonly cuts: DrawnCut[] = [];
-  readonly mishaps: { readonly at: Instant; readonly fault: PlannedFault | string }[] = [];
+  readonly mishaps: { readonly at: Instant; readonly fault: StoryEvent | string }[] = [];
   /** By cluster: the highest commit index of any of its nodes, each time it grew. */
   readonly commits = new Map<number, DrawnLogEnd[]>();
   readonly answers: { readonly at: Instant; readonly outcome: CallOutcome }[] = [];
   healedAt: Instant | null = null;
   recoveredAt: Instant | null = null;
-  readonly #formatter = new EventFormatter((formatted) => this.#draw(formatted));
   readonly #starvation = new Starvation();
   /** The first pause of each node since it last ran freely. */
   readonly #pausedAt = new Map<NodeId, Instant>();
   #stage: Stage | null = null;
 
+  constructor() {
+    narrate(this, (event) => this.#draw(event));
+  }
+
   /** Add all of these to the observers of the run. */
   get observers(): readonly Observer[] {
-    return [this, this.#formatter];
+    return [this];
   }
 
   attach(stage: Stage): void {
@@ -110,7 +114,7 @@ export class DrawingRecorder implements Observer {
       ({ at, stance }) => at === begin && stance === "paused",
     );
     if (first >= 0) track.stretches.splice(first);
-    this.#stand(node, node.raft === null ? "follower" : stanceOf(node.raft));
+    this.#stand(node, node.raft === null ? "follower" : findRole(node.raft));
     if (track.starved.at(-1)?.begin === begin) track.starved.pop();
     track.starved.push({ begin, end: null });
   }
@@ -119,11 +123,11 @@ export class DrawingRecorder implements Observer {
     this.#starvation.resumed(node.name, this.#now);
     const starved = this.tracks[node.place]?.starved.at(-1);
     if (starved !== undefined) starved.end ??= this.#now;
-    this.#stand(node, node.raft === null ? "follower" : stanceOf(node.raft));
+    this.#stand(node, node.raft === null ? "follower" : findRole(node.raft));
   }
 
   raftChanged(node: Computer, raft: RaftStatus): void {
-    this.#stand(node, stanceOf(raft));
+    this.#stand(node, findRole(raft));
     const { lastIndex, commitIndex } = raft;
     const extents = this.tracks[node.place]?.extents;
     if (extents?.at(-1)?.lastIndex !== lastIndex) extents?.push({ at: this.#now, lastIndex });
@@ -134,10 +138,6 @@ export class DrawingRecorder implements Observer {
     const commits = this.commits.getOrInsertComputed(number ?? 1, () => []);
     if (commitIndex > (commits.at(-1)?.lastIndex ?? 0))
       commits.push({ at: this.#now, lastIndex: commitIndex });
-  }
-
-  mishapBegan(fault: PlannedFault): void {
-    this.mishaps.push({ at: this.#now, fault });
   }
 
   pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
@@ -171,9 +171,11 @@ export class DrawingRecorder implements Observer {
     return this.#stage?.now ?? (0 as Instant);
   }
 
-  #draw(formatted: FormattedEvent): void {
-    if (!INCIDENTS.includes(formatted.kind)) return;
-    this.tracks.find(({ name }) => name === formatted.node)?.incidents.push(formatted);
+  #draw(event: StoryEvent): void {
+    const { kind, node } = event;
+    if (STORY_KINDS[kind].weight === 2) this.mishaps.push({ at: this.#now, fault: event });
+    if (node !== null && INCIDENTS.includes(kind))
+      this.tracks[node.place]?.incidents.push({ at: this.#now, event });
   }
 
   #stand({ place, raft }: Computer, stance: LaneRole): void {
@@ -184,9 +186,4 @@ export class DrawingRecorder implements Observer {
     if (before?.stance === stance && before.term === term) return;
     stretches?.push({ at: this.#now, stance, term });
   }
-}
-
-function stanceOf({ role, isVoter, membership }: RaftStatus): LaneRole {
-  const isLearner = role === "follower" && !isVoter && membership.voters.length > 0;
-  return isLearner ? "learner" : role;
 }

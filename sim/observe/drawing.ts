@@ -5,6 +5,7 @@
 import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import { ruleOf } from "../checks/violation.ts";
 import type { RunReport } from "../run.ts";
+import { describeStoryEvent } from "../story/story-event.ts";
 import type {
   DrawingRecorder,
   DrawnCut,
@@ -36,6 +37,7 @@ const SHADES: Readonly<Record<LaneRole, string>> = {
   leader: BLUE,
   follower: "#b9d7ea",
   learner: "#d5ecdf",
+  outside: "#efe9f5",
   "pre-candidate": "#f7dc9a",
   candidate: ORANGE,
   paused: "#c4c4c4",
@@ -131,12 +133,11 @@ const seconds = (at: Instant): string => `${(at / 1_000_000).toFixed(3)} s`;
 
 /** A small mark above the tracks for each fault. */
 function plannedFaultsOf({ mishaps }: DrawingRecorder, x: Scale): string {
-  const marks = mishaps.map(({ at, fault }) =>
-    withTooltip(
-      `${seconds(at)}: ${JSON.stringify(fault)}`,
-      box(x(at) - 1, TOP - 20, 3, 9, fill(RED)),
-    ),
-  );
+  const marks = mishaps.flatMap(({ at, fault }) => {
+    if (typeof fault !== "string" && fault.isVoid === true) return [];
+    const words = typeof fault === "string" ? fault : describeStoryEvent(fault);
+    return withTooltip(`${seconds(at)}: ${words}`, box(x(at) - 1, TOP - 20, 3, 9, fill(RED)));
+  });
   return [text(LEFT - 10, TOP - 11, "faults", END), ...marks].join("");
 }
 
@@ -157,8 +158,8 @@ function trackOf(track: Track, { cuts }: DrawingRecorder, x: Scale, end: Instant
   const bars = stretches.map((stretch, nth) => {
     return barOf(name, stretch, x, stretches[nth + 1]?.at ?? end);
   });
-  const marks = incidents.map(({ at, kind, what }) =>
-    withTooltip(`${seconds(at)}: ${name} ${what}`, incidentOf(kind, x(at))),
+  const marks = incidents.map(({ at, event }) =>
+    withTooltip(`${seconds(at)}: ${describeStoryEvent(event)}`, incidentOf(event.kind, x(at))),
   );
   return [
     text(LEFT - 10, 13, name, END),
@@ -186,7 +187,8 @@ function barOf(name: NodeId, { at, stance, term }: Stretch, x: Scale, until: Ins
     isDown ? 0.5 : BAR,
     fill(SHADES[stance]) + outline,
   );
-  const words = `${name} ${isDown ? "is down" : `${stance}, term ${term}`}, ${seconds(at)} to ${seconds(until)}`;
+  const role = stance === "outside" ? "is no member" : `${stance}, term ${term}`;
+  const words = `${name} ${isDown ? "is down" : role}, ${seconds(at)} to ${seconds(until)}`;
   if (stance !== "leader" || width < 7 * String(term).length + 4) return withTooltip(words, bar);
   return withTooltip(
     words,
@@ -318,11 +320,12 @@ function drawLegend(): string[][] {
     [
       [patch(SHADES.leader), "leader, with its term"],
       ...roles.map((role) => [patch(SHADES[role]), role] as const),
-      [box(0, 7, 16, 4, fill(SHADES.paused)), "starved of CPU"],
+      [patch(SHADES.outside), "no member"],
       [line("#bbbbbb", 'stroke-dasharray="2 3"'), "down"],
     ],
     [
       [box(7, 4, 3, 9, fill(RED)), "a fault begins"],
+      [box(0, 7, 16, 4, fill(SHADES.paused)), "starved of CPU"],
       [incidentOf("crash", 8), "crash or stop"],
       [incidentOf("rot", 8), "damaged disk"],
       [line(RED, 'stroke-width="3"'), "cut off"],

@@ -6,15 +6,14 @@ import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
 import { nameOf } from "../../src/core/entries/cluster-members.ts";
-import type { Stopped } from "../../src/core/node/protocol.ts";
 import { decodeMessage } from "../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import { describeMessage } from "../../src/core/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
 import type { ShortAnswer, ShortRequest } from "../cluster/requests.ts";
-import type { PlannedFault } from "../plan/plan.ts";
-import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
+import { narrate } from "../story/narrator.ts";
+import { describeStoryEvent } from "../story/story-event.ts";
 import { describeFields } from "./format.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
@@ -32,10 +31,6 @@ export interface FormattedEvent {
   readonly value?: unknown;
 }
 
-/** These faults show when they strike. */
-const HAS_OWN_EVENTS =
-  /^(crash|partition|one-way|pairs-cut|pause|stop|restart|respite|bit-rot|wipe)/;
-
 export class EventFormatter implements Observer {
   readonly #tell: (formatted: FormattedEvent) => void;
   readonly #seen = new Map<NodeId, RaftStatus>();
@@ -44,72 +39,28 @@ export class EventFormatter implements Observer {
   /** `tell` is called for each event. */
   constructor(tell: (formatted: FormattedEvent) => void) {
     this.#tell = tell;
+    narrate(this, (event) => {
+      // `noticed` has a line for every log event.
+      if (event.kind === "finding") return;
+      this.say(event.node?.name ?? null, event.kind, describeStoryEvent({ ...event, node: null }));
+    });
   }
 
   attach(stage: Stage): void {
     this.#stage = stage;
   }
 
-  nodeStarted({ name, life }: Computer): void {
-    this.say(name, "start", `starts, life ${life}`);
-  }
-
-  nodeCrashed({ name }: Computer, kind: CrashKind, loss: CrashLoss): void {
-    const { lostBytes, tornWrites, lostNames } = loss;
-    const lost = `${lostBytes} bytes lost, ${tornWrites} writes torn, ${lostNames} names undone`;
-    this.say(name, "crash", `${kind === "power" ? "loses its power" : "crashes"}: ${lost}`);
+  nodeCrashed({ name }: Computer): void {
     this.#seen.delete(name);
   }
 
-  nodeStopped({ name }: Computer, how: Stopped): void {
-    this.say(name, "stop", how.kind === "clean" ? "stops" : `stops by itself: ${how.why}`);
+  nodeStopped({ name }: Computer): void {
     this.#seen.delete(name);
-  }
-
-  nodePaused({ name }: Computer): void {
-    this.say(name, "pause", "is paused");
-  }
-
-  nodeResumed({ name }: Computer): void {
-    this.say(name, "resume", "resumes");
-  }
-
-  diskLost({ name }: Computer): void {
-    this.say(name, "disk-lost", "stays down: its disk is damaged");
-  }
-
-  diskReplaced({ name }: Computer, ageMs: number | null): void {
-    const what = ageMs === null ? "empty" : `back in its state of ${ageMs} ms ago`;
-    this.say(name, "disk-replaced", `its disk is ${what}`);
-  }
-
-  writeLost({ name }: Computer, how: string): void {
-    this.say(name, "write-lost", `its disk loses a write: ${how}`);
-  }
-
-  bitsRotted({ name }: Computer, bits: number): void {
-    this.say(name, "rot", `${bits} bits flip on its disk`);
-  }
-
-  mishapBegan(fault: PlannedFault): void {
-    if (!HAS_OWN_EVENTS.test(fault.kind)) this.say(null, "fault", describeFields(fault));
   }
 
   noticed({ name }: Computer, { level, what, facts }: Notice): void {
     const kind = level === "warn" || level === "error" ? "warning" : "log";
     this.say(name, kind, describeFields({ kind: what, ...facts }));
-  }
-
-  pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
-    this.say(null, "cut", `${from.join(" ")} ${isBothWays ? "<-x->" : "-x->"} ${to.join(" ")}`);
-  }
-
-  pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
-    this.say(null, "mend", `${from.join(" ")} and ${to.join(" ")}`);
-  }
-
-  healed(): void {
-    this.say(null, "heal", "all faults are over");
   }
 
   afterTurn({ name, raft }: Computer): void {

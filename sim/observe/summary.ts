@@ -5,62 +5,11 @@ import { plural } from "../../src/core/base/encoding/counts.ts";
 import { fuzzersOf, type Plan, type PlannedFault, type PlannedOperation } from "../plan/plan.ts";
 import { hasKafkaFuzzer, type PlannedProgram } from "../plan/programs.ts";
 import type { RunReport } from "../run.ts";
+import { FAULT_WORDS } from "../story/fault-words.ts";
 import type { Observer } from "./observer.ts";
 
 const WIDTH = 100;
 const INDENT = 10;
-
-/** Null: it is no fault, or it only waits for its moment and is counted by what it causes. */
-export const FAULT_WORDS: Readonly<Record<PlannedFault["kind"], string | null>> = {
-  "address-reused": "an address taken over by another node",
-  "at-offload-step": null,
-  "bit-rot": null,
-  clog: "messages held back",
-  "cluster-copy": "a copy of the whole cluster",
-  "copied-disk": "a node on a copy of another's disk",
-  corruption: "corrupted messages",
-  crash: null,
-  "crash-at-moment": null,
-  "damaged-object": "a damaged object in the store",
-  "disk-error": null,
-  "disk-filled": "a full disk",
-  "disk-hang": "a hung disk",
-  "disk-stall": "a stalled disk",
-  forge: "a wrong entry with valid checksums",
-  "frozen-wall": "a frozen clock",
-  "gossip-cut": "blocked gossip",
-  "half-close": "half-open connections",
-  interrupt: null,
-  "locked-objects": "a store that refuses deletions",
-  "lose-file": "a lost file",
-  "lost-write": null,
-  mute: "connections that stay silent",
-  "new-address": "a change of address",
-  "older-image": null,
-  "one-way": "a one-way partition",
-  "pairs-cut": "a partial partition",
-  partition: "a network partition",
-  pause: "a frozen process",
-  respite: null,
-  restart: "a restart of several nodes",
-  restore: "a restore from a backup",
-  rollback: null,
-  rule: "drops or delays of chosen messages",
-  "shorten-retention": "a restart with shorter retention",
-  "slow-disk": "a slow disk",
-  "slow-reads": "slow disk reads",
-  "slow-store": "a slow object store",
-  stop: "a clean stop",
-  "store-clock-step": "a step of the object store's clock",
-  "store-outage": "an outage of the object store",
-  storm: "a burst of message loss",
-  unanswered: "connection attempts that hang",
-  "wall-step": "a clock jump",
-  unmounted: "a disk that is not mounted",
-  wipe: null,
-  "wrong-address": "a wrong address for a peer",
-  "wrong-store": "wrong settings for the object store",
-};
 
 type WorkKind = (PlannedOperation | PlannedProgram)["kind"];
 

@@ -1,50 +1,23 @@
-// Tells the events of a run, as a short story or as a table with a column for each node. If there are
-// too many, the story leaves out its middle, and the table its least important rows.
+// Tells the events of a run, as a story or as a table with a column for each node. If there are too
+// many, the table leaves out its least important rows.
 
 import { plural } from "../../src/core/base/encoding/counts.ts";
 import type { MemberId, NodeId, Term } from "../../src/core/base/ids.ts";
 import { type Membership, NO_MEMBERS, nameOf } from "../../src/core/entries/cluster-members.ts";
-import type { Stopped } from "../../src/core/node/protocol.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import { describeMembership, keyOf } from "../checks/raft/memberships.ts";
-import type { CrashMoment, PlannedOutsider } from "../plan/plan.ts";
-import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
-import type { LostWrite } from "../world/lost-writes.ts";
+import { narrate } from "../story/narrator.ts";
+import { describeStoryEvent, STORY_KINDS, type StoryEvent } from "../story/story-event.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
-import { Starvation } from "./starvation.ts";
 
 const LINES_MAX = 60;
-/** With the summary around it, the story fits a tall terminal. */
-const STORY_LINES_MAX = 32;
 /** Lighter rows are routine, such as the first starts and the progress of the log. */
 const STORY_WEIGHT_MIN = 2;
 /** One row of progress for this many committed entries. */
 const PROGRESS_STEP = 50;
 
 export const LEGEND =
-  "+ started  * leads  x crashed  # lost power  - stopped  = paused  ~ disk damaged  < truncated  | cut  c committed  m members  . up";
-
-const MOMENT_WORDS: Readonly<Record<CrashMoment, string>> = {
-  "vote-durable": "has just stored a vote",
-  "first-commit": "has just made its first commit as leader",
-  "segment-roll": "is starting a new log file",
-  truncation: "is truncating its log",
-  "election-won": "has just won an election",
-  install: "is installing a snapshot",
-  checkpoint: "is writing a checkpoint",
-  trim: "is deleting old records",
-  joint: "is in the middle of a membership change",
-};
-
-const FAILURE_WORDS: Readonly<Record<PlannedOutsider["how"], string>> = {
-  power: "it has no power",
-  pause: "its process is frozen",
-  cut: "its network is down",
-  deaf: "it receives nothing",
-  silent: "nothing that it sends arrives",
-  "disk-hang": "its disk hangs",
-  "small-frames": "its network passes only small messages",
-};
+  "+ started  * leads  x crashed  # lost power  - stopped  = paused  ~ disk damaged  < truncated  | cut  ! other fault  c committed  m members  . up";
 
 interface Row {
   readonly at: number;
@@ -52,7 +25,7 @@ interface Row {
   readonly glyphs: string;
   readonly term: Term;
   readonly commit: number;
-  what: string;
+  readonly what: string | StoryEvent;
   /** Rows with a lower weight are left out first. */
   readonly weight: number;
 }
@@ -76,110 +49,22 @@ export class Trace implements Observer {
   /** The log that changed last. */
   #log = this.#logOf(1);
   readonly #lastIndexes = new Map<NodeId, number>();
-  readonly #pauses = new Map<NodeId, Row | undefined>();
-  readonly #starvation = new Starvation();
+
+  constructor() {
+    narrate(this, (event) => {
+      const { kind, node, isRoutine, actors = node === null ? [] : [node.name] } = event;
+      const { glyph, weight } = STORY_KINDS[kind];
+      this.#add(isRoutine === true ? 1 : weight + 2, event, event.glyph ?? glyph, actors);
+    });
+  }
 
   attach(stage: Stage): void {
     this.#stage = stage;
   }
 
-  nodeStarted(node: Computer): void {
-    const what = node.life === 1 ? `${node.name} starts` : `${node.name} starts again`;
-    this.#add(node.life === 1 ? 1 : 3, what, "+", [node.name]);
-  }
-
-  nodeCrashed(node: Computer, kind: CrashKind, loss: CrashLoss): void {
+  nodeCrashed(node: Computer): void {
     this.#lastIndexes.delete(node.name);
     for (const log of this.#logs.values()) if (log.leader === node.name) log.leader = null;
-    const losses = [
-      loss.lostBytes > 0 ? `${plural(loss.lostBytes, "unsynced byte")} lost` : "",
-      loss.tornWrites > 0 ? `${plural(loss.tornWrites, "write")} torn` : "",
-      loss.lostNames > 0 ? `${plural(loss.lostNames, "directory change")} undone` : "",
-    ].filter((text) => text !== "");
-    const what = kind === "power" ? "loses power" : "crashes";
-    const details = losses.length > 0 ? `: ${losses.join(", ")}` : "";
-    this.#add(4, `${node.name} ${what}${details}`, kind === "power" ? "#" : "x", [node.name]);
-  }
-
-  nodeStopped(node: Computer, how: Stopped): void {
-    const what = how.kind === "clean" ? "stops" : `stops by itself: ${how.why}`;
-    this.#add(4, `${node.name} ${what}`, "-", [node.name]);
-  }
-
-  momentStruck(node: Computer, moment: CrashMoment): void {
-    this.#add(4, `${node.name} ${MOMENT_WORDS[moment]}`, "x", [node.name]);
-  }
-
-  bitsRotted(node: Computer, bits: number): void {
-    this.#add(4, `${plural(bits, "bit flips", "bits flip")} on the disk of ${node.name}`, "~", [
-      node.name,
-    ]);
-  }
-
-  writeLost(node: Computer, how: LostWrite): void {
-    const what = how === "names" ? "names that it reported as durable" : `a write (${how})`;
-    this.#add(4, `the disk of ${node.name} loses ${what}`, "~", [node.name]);
-  }
-
-  diskReplaced(node: Computer, ageMs: number | null): void {
-    const what = ageMs === null ? "is empty" : `goes back by ${ageMs} ms`;
-    this.#add(4, `the disk of ${node.name} ${what}`, "~", [node.name]);
-  }
-
-  diskForgot(node: Computer, what: string): void {
-    this.#add(4, `the disk of ${node.name} has lost ${what}`, "~", [node.name]);
-  }
-
-  diskLost(node: Computer): void {
-    this.#add(4, `${node.name} stays down: its disk is damaged`, "-", [node.name]);
-  }
-
-  nodePaused(node: Computer): void {
-    // A busy process pauses hundreds of times, which would hide all other rows.
-    if (this.#starvation.continues(node.name, this.#stage?.now ?? 0)) {
-      const at = this.#rows.findLastIndex(({ what }) => what === `${node.name} resumes`);
-      if (at >= 0) this.#rows.splice(at, 1);
-      const pause = this.#pauses.get(node.name);
-      if (pause !== undefined) pause.what = `${node.name} is starved of CPU`;
-    } else {
-      this.#add(4, `${node.name} is paused`, "=", [node.name]);
-      this.#pauses.set(node.name, this.#rows.at(-1));
-    }
-  }
-
-  nodeResumed(node: Computer): void {
-    this.#starvation.resumed(node.name, this.#stage?.now ?? 0);
-    this.#add(2, `${node.name} resumes`, ".", [node.name]);
-  }
-
-  pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
-    const kind = isBothWays ? "partition" : "one-way partition";
-    this.#add(4, `${kind}: ${from.join(", ")} cannot reach ${to.join(", ")}`, "|", from);
-  }
-
-  pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
-    this.#add(2, `the partition between ${from.join(", ")} and ${to.join(", ")} ends`, ".", from);
-  }
-
-  healed(): void {
-    this.#add(5, "all temporary faults end", ".", []);
-  }
-
-  nodeLeftOutside(node: Computer, how: string): void {
-    const why = FAILURE_WORDS[how as PlannedOutsider["how"]];
-    this.#add(5, `${node.name} fails for good: ${why}`, "x", [node.name]);
-  }
-
-  nodeSpared(node: Computer): void {
-    this.#add(5, `${node.name} does not fail for good: the others need it`, ".", [node.name]);
-  }
-
-  excused(proof: string): void {
-    this.#add(5, `no recovery is required: ${proof}`, ".", []);
-  }
-
-  recovered(): void {
-    this.#add(5, "the cluster has recovered", ".", []);
   }
 
   raftChanged(node: Computer, raft: RaftStatus): void {
@@ -240,32 +125,30 @@ export class Trace implements Observer {
     return log;
   }
 
-  /** The main events, each with its time. One marked gap is clearer than faults that never seem to end. */
+  /** Every fault and the other main events, each with its time. */
   story(): string[] {
-    const lines = this.#rows
+    return this.#listRows()
       .filter(({ weight }) => weight >= STORY_WEIGHT_MIN)
-      .map(({ at, what }) => `${(at / 1_000_000).toFixed(3).padStart(6)} s  ${what}`);
-    const left = lines.length - STORY_LINES_MAX;
-    if (left <= 1) return lines;
-    return lines.toSpliced(
-      STORY_LINES_MAX / 2,
-      left,
-      `          (${plural(left, "event")} left out)`,
-    );
+      .map(({ at, what }) => `${(at / 1_000_000).toFixed(3).padStart(6)} s  ${describeWhat(what)}`);
   }
 
   /** At most 60 lines; with `isVerbose` all of them. */
   lines(isVerbose: boolean): string[] {
     const names = this.#stage?.nodes.map(({ name }) => name).join(" ") ?? "";
     const head = `${"time".padStart(8)}  ${names}  ${"term".padStart(4)} ${"commit".padStart(7)}`;
-    const rows = isVerbose ? this.#rows : chooseRows(this.#rows, LINES_MAX - 2);
+    const all = this.#listRows();
+    const rows = isVerbose ? all : chooseRows(all, LINES_MAX - 2);
     const lines = [head, ...rows.map(describeRow)];
-    const left = this.#rows.length - rows.length;
+    const left = all.length - rows.length;
     if (left > 0) lines.push(`${"".padStart(8)}  (${left} rows left out; --verbose shows them)`);
     return lines;
   }
 
-  #add(weight: number, what: string, glyph: string, actors: readonly NodeId[]): void {
+  #listRows(): Row[] {
+    return this.#rows.filter(({ what }) => typeof what === "string" || what.isVoid !== true);
+  }
+
+  #add(weight: number, what: Row["what"], glyph: string, actors: readonly NodeId[]): void {
     const stage = this.#stage;
     if (stage === null) return;
     const glyphs = stage.nodes.map((node) => {
@@ -293,5 +176,9 @@ function chooseRows(rows: readonly Row[], count: number): readonly Row[] {
 function describeRow(row: Row): string {
   const time = (row.at / 1_000_000).toFixed(3).padStart(8);
   const term = String(row.term).padStart(4);
-  return `${time}  ${row.glyphs}   ${term} ${String(row.commit).padStart(7)}  ${row.what}`;
+  return `${time}  ${row.glyphs}   ${term} ${String(row.commit).padStart(7)}  ${describeWhat(row.what)}`;
+}
+
+function describeWhat(what: Row["what"]): string {
+  return typeof what === "string" ? what : describeStoryEvent(what);
 }

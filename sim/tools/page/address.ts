@@ -22,21 +22,22 @@ export const FIRST_PAGE: PageState = {
 
 /** The seeds that the command takes. */
 export const SEED_FORM = /^[0-9A-Za-z._-]+$/;
-const PARTS = ["plan", "seed", "nodes", "profile", "bug", "do", "at"];
+/** The page's links begin with this and end with `at`, so that any cut shows. Typed addresses need neither. */
+const LINK = "link";
+const PARTS = [LINK, "plan", "seed", "nodes", "profile", "bug", "do", "at"];
 
 export function encodeAddress({ source, actions, bug, atMs }: PageState): string {
   // No address can hold recordings.
   if (source.kind === "recordings") return "";
   const parts = new URLSearchParams();
-  // The bug comes first, so that a link that was cut off cannot lose it and pass.
   if (bug !== null) parts.set("bug", bug);
   if (source.kind === "plan") parts.set("plan", JSON.stringify(JSON.parse(source.text)));
   else parts.set("seed", source.seed);
   if (source.kind === "playground") parts.set("nodes", String(source.nodes));
   if (source.kind === "seed") parts.set("profile", source.profile);
   if (actions.length > 0) parts.set("do", encodeActions(actions));
-  if (atMs > 0) parts.set("at", String(atMs));
-  return parts.toString();
+  parts.set("at", String(atMs));
+  return `${LINK}&${parts}`;
 }
 
 /** For a bad link: what is wrong with it, and as much of it as can be shown. */
@@ -61,8 +62,12 @@ export function decodeAddress(
   const state = { source, actions, bug, atMs: isTime ? Number(at) : 0 };
   const bad =
     rest ?? parts.keys().find((name) => !PARTS.includes(name)) ?? (isTime ? null : `at=${at}`);
-  if (bad === null) return { state, problem: null };
-  const problem = `This link is cut off or damaged at "${bad}". The page shows what comes before that.`;
+  const lacksEnd = !parts.has("at") && (parts.has(LINK) || parts.has("do"));
+  if (bad === null && !lacksEnd) return { state, problem: null };
+  const problem =
+    bad === null
+      ? 'This link is cut off: it does not end with "&at=" and a time. The page shows what is left, which may be another run.'
+      : `This link is cut off or damaged at "${bad}". The page shows what comes before that.`;
   return { state, problem };
 }
 

@@ -23,11 +23,7 @@ export function findBrokenPlan(progress: (what: string) => void = () => undefine
       const { violation } = runPlan(smaller);
       return violation?.property === property ? violation.at / 1000 : null;
     };
-    const small = shrink(plan, stillFails, { runsMax: SHRINK_RUNS, isOver: () => false }).plan;
-    const why = [
-      "A random run with partitions and crashes has shown the bug. This is its plan after shrinking.",
-    ];
-    return { ...small, why };
+    return shrink(plan, stillFails, { runsMax: SHRINK_RUNS, isOver: () => false }).plan;
   }
   throw new Error(`None of ${SEEDS_MAX} runs with partitions and crashes shows this bug.`);
 }

@@ -76,9 +76,10 @@ export class Engine {
     return encodeBriefly(findBrokenPlan(this.#progress));
   }
 
-  /** The first seed that a browser can run whole, and that has something to show. */
-  findSeed(): string {
-    for (let seed = 1; ; seed++) {
+  /** The first seed after that of the order that a browser can run whole, and that has something to show. */
+  findSeed(order?: RunOrder): string {
+    const shown = order?.source.kind === "seed" ? order.source.seed : "";
+    for (let seed = /^\d{1,9}$/.test(shown) ? Number(shown) + 1 : 1; ; seed++) {
       const plan = drawSeed(String(seed), DEFAULT_PROFILE);
       const has = (kind: string) => plan.mishaps.some((fault) => fault.kind === kind);
       if (describeOmitted(plan) === "" && plan.nodes >= 3 && has("crash") && has("partition"))

@@ -1,18 +1,20 @@
 // Watches a run and makes the timeline that the page shows.
 
-import { plural } from "../../../src/core/base/encoding/counts.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { NEVER } from "../../../src/core/base/ids.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { HistoryCall } from "../../clients/history.ts";
-import { listOf } from "../../observe/format.ts";
+import { AUDITOR_BASE } from "../../clients/workload.ts";
 import type { Computer, Observer, Stage } from "../../observe/observer.ts";
 import { Starvation } from "../../observe/starvation.ts";
 import type { PlannedOutsider } from "../../plan/plan.ts";
+import { narrate } from "../../story/narrator.ts";
+import { findRole } from "../../story/roles.ts";
+import type { StoryEvent } from "../../story/story-event.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
-import { FaultStory } from "./story/fault-story.ts";
+import { captionEvent, type ToldEvent } from "./story/event-captions.ts";
 import { classifyMessage, explainMessage } from "./story/message-words.ts";
 import { OutputStory } from "./story/output-story.ts";
 import { RaftStory } from "./story/raft-story.ts";
@@ -26,8 +28,8 @@ import {
   type NodeState,
   type RunEnding,
   type RunTimeline,
+  reachesMajority,
   type ShownAppend,
-  type ShownCondition,
   type Transmission,
   type Trouble,
 } from "./timeline.ts";
@@ -52,20 +54,6 @@ const NOTHING_YET: Omit<NodeState, "at"> = {
   isVoter: false,
 };
 
-const FREEZES = "freezes: its process does not run, and does not know it.";
-const STARVES = "is starved of CPU: its process runs only now and then.";
-const GOES_ON = "goes on. Timeouts and messages of the meantime reach it at once.";
-
-const OUTSIDERS: Readonly<Record<PlannedOutsider["how"], string>> = {
-  power: "it loses its power",
-  pause: "its process freezes",
-  cut: "all its links are cut",
-  deaf: "no message reaches it",
-  silent: "none of its messages gets through",
-  "disk-hang": "its disk hangs, and completes nothing any more",
-  "small-frames": "its links pass heartbeats and votes, but no entries",
-};
-
 /** A client that is sent on to the leader needs less time. */
 const STALLED_MICROS = 300_000;
 
@@ -73,13 +61,14 @@ export class TimelineRecorder implements Observer, Teller {
   readonly #states: NodeState[][] = [];
   readonly #transmissions: Transmission[] = [];
   readonly #underWay = new Map<RaftMessage, Transmission[]>();
-  readonly #explanations: Caption[] = [];
+  readonly #explanations: (Caption | ToldEvent)[] = [];
   readonly #requests: ShownAppend[] = [];
   readonly #linkCuts: LinkCut[] = [];
   readonly #troubles: Trouble[] = [];
   readonly #outsiders = new Map<NodeId, PlannedOutsider["how"]>();
   readonly #raft = new RaftStory(this);
-  readonly #faults = new FaultStory(this);
+  /** By place. */
+  readonly #hangs = new Map<number, Trouble>();
   /** Of the election timers, by place, on the clock of each node. */
   readonly #deadlines: number[] = [];
   readonly #starvation = new Starvation();
@@ -87,7 +76,11 @@ export class TimelineRecorder implements Observer, Teller {
   #recordedCalls = 0;
 
   /** Add all of these to the observers of a simulated run. */
-  readonly observers: readonly Observer[] = [this, this.#faults, new OutputStory(this, this.#raft)];
+  readonly observers: readonly Observer[] = [this, new OutputStory(this, this.#raft)];
+
+  constructor() {
+    narrate(this, (event) => this.#tell(event));
+  }
 
   attach(run: PageRun): void {
     this.#run = run;
@@ -97,7 +90,9 @@ export class TimelineRecorder implements Observer, Teller {
   /** The timeline so far. `ending` is null if the run goes on. */
   timeline(ending: RunEnding | null): RunTimeline {
     this.#recordCalls();
-    const explanations = [...this.#faults.ends, ...this.#explanations].sort((a, b) => a.at - b.at);
+    const explanations = this.#explanations
+      .flatMap((each) => ("event" in each ? captionEvent(each, this.#now) : each))
+      .sort((a, b) => a.at - b.at);
     if (ending !== null)
       explanations.push({ at: this.#now, node: null, sentence: ending.headline, weight: 3 });
     return {
@@ -118,86 +113,64 @@ export class TimelineRecorder implements Observer, Teller {
 
   nodeStarted(node: ShownNode): void {
     this.#state(node, { condition: "starting", leader: null, isStarved: false });
-    this.say(node, 1, "starts, and reads what its disk has.");
+    this.unmark(this.#hangs.get(node.place));
   }
 
-  nodeCrashed(node: ShownNode, kind: CrashKind, loss: CrashLoss): void {
-    this.#raft.nodes.delete(node.place);
-    this.#state(node, { condition: "down", leader: null });
-    const lost =
-      loss.lostBytes > 0 ? ` ${plural(loss.lostBytes, "byte")} were not synced yet.` : "";
-    const what =
-      kind === "power"
-        ? `loses its power. Only what its disk has synced will be there again.${lost}`
-        : "crashes. Its disk still completes what was submitted.";
-    this.say(node, 2, what);
+  nodeCrashed(node: ShownNode, _kind: CrashKind, _loss: CrashLoss): void {
+    this.#down(node);
   }
 
-  nodeStopped(node: ShownNode, how: Stopped): void {
-    this.#raft.nodes.delete(node.place);
-    this.#state(node, { condition: "down", leader: null });
-    this.say(node, 2, how.kind === "clean" ? "stops." : `stops by itself: ${how.why}.`);
+  nodeStopped(node: ShownNode, _how: Stopped): void {
+    this.#down(node);
   }
 
   /** The state of the node after its recording is unknown. */
   recordingEnded(node: ShownNode): void {
-    this.#raft.nodes.delete(node.place);
-    this.#state(node, { condition: "down", leader: null });
+    this.#down(node);
     this.say(node, 2, "is no longer recorded: its process ended, or the file was copied earlier.");
   }
 
-  nodePaused(node: ShownNode): void {
-    if (this.#starvation.continues(node.name, this.#now)) this.#starves(node);
-    else {
-      this.#state(node, { condition: "paused" });
-      this.say(node, 2, FREEZES);
-    }
+  #down(node: ShownNode): void {
+    this.#raft.nodes.delete(node.place);
+    this.#state(node, { condition: "down", leader: null });
   }
 
-  /** Hundreds of short pauses become one sentence, and the node keeps its role. */
-  #starves(node: ShownNode): void {
-    const all = this.#explanations;
-    const lastOf = (...whats: string[]) =>
-      all.findLastIndex(({ sentence }) =>
-        whats.some((what) => sentence === `${node.name} ${what}`),
-      );
-    all.splice(lastOf(GOES_ON), 1);
-    const at = lastOf(FREEZES, STARVES);
-    all[at] = { ...(all[at] as Caption), sentence: `${node.name} ${STARVES}` };
-    this.#state(node, { isStarved: true });
+  /** A node with hundreds of short pauses keeps its role. */
+  nodePaused(node: ShownNode): void {
+    const isStarved = this.#starvation.continues(node.name, this.#now);
+    this.#state(node, isStarved ? { isStarved } : { condition: "paused" });
   }
 
   nodeResumed(node: ShownNode): void {
     const raft = this.#raft.nodes.get(node.place)?.raft;
     this.#state(node, {
-      condition: raft === undefined ? "starting" : conditionOf(raft),
+      condition: raft === undefined ? "starting" : findRole(raft),
       isStarved: false,
     });
     this.#starvation.resumed(node.name, this.#now);
-    this.say(node, 1, GOES_ON);
+  }
+
+  diskHung({ place }: ShownNode): void {
+    this.#hangs.set(place, this.mark(place, "hung disk"));
   }
 
   diskLost(node: ShownNode): void {
     this.#state(node, { condition: "lost" });
-    this.say(node, 2, "stays down: its disk is damaged.");
   }
 
-  diskReplaced(node: ShownNode, ageMs: number | null): void {
-    const disk = ageMs === null ? "an empty disk" : `its disk as it was ${ageMs} ms ago`;
+  diskReplaced(node: ShownNode): void {
     this.#state(node, { last: 0, durable: 0, commit: 0, log: 0 });
-    this.say(node, 2, `gets ${disk}.`);
   }
 
   nodeLeftOutside(node: ShownNode, how: PlannedOutsider["how"]): void {
     this.#outsiders.set(node.name, how);
     this.mark(node.place, FAILED_FOR_GOOD);
-    this.say(node, 2, `fails for good: ${OUTSIDERS[how]}.`);
   }
 
   raftChanged(node: ShownNode, raft: RaftStatus): void {
     const { term, lastIndex: last, durableIndex: durable, commitIndex: commit, isVoter } = raft;
     const leader = this.#placeOf(raft.leader === null ? null : nameOf(raft.leader));
-    const condition = node.isPaused ? "paused" : conditionOf(raft);
+    const condition = node.isPaused ? "paused" : findRole(raft);
     const cluster = this.#run?.foundings?.of(node as Computer)?.number;
     if (
       cluster !== undefined &&
@@ -265,11 +238,6 @@ export class TimelineRecorder implements Observer, Teller {
     if (there.length === 0) return;
     const back = isBothWays ? this.#pairs(to, from) : [];
     this.#linkCuts.push({ pairs: [...there, ...back], from: this.#now, until: null });
-    const [ones, others] = [listOf(from), listOf(to)];
-    const sentence = isBothWays
-      ? `${ones} ${from.length > 1 ? "are" : "is"} cut off from ${others}.`
-      : `Messages from ${ones} to ${others} no longer get through.`;
-    this.say(null, 2, sentence);
   }
 
   pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
@@ -279,13 +247,6 @@ export class TimelineRecorder implements Observer, Teller {
       ({ pairs, until }) => until === null && pairs.join(" ").startsWith(key),
     );
     if (linkCut !== undefined) linkCut.until = this.#now;
-    // Another cut may overlap this one.
-    const open = this.#linkCuts.flatMap(({ pairs, until }) =>
-      until === null ? pairs.map(String) : [],
-    );
-    const both = [...this.#pairs(from, to), ...this.#pairs(to, from)];
-    if (both.some((pair) => open.includes(String(pair)))) return;
-    this.say(null, 1, `${listOf(from)} can reach ${listOf(to)} again.`);
   }
 
   #pairs(from: readonly NodeId[], to: readonly NodeId[]): (readonly [number, number])[] {
@@ -311,21 +272,27 @@ export class TimelineRecorder implements Observer, Teller {
       const outward = how === "cut" || how === "silent" ? this.#pairs([name], all) : [];
       this.#linkCuts.push({ pairs: [...inward, ...outward], from: this.#now, until: null });
     }
-    const failed = listOf([...this.#outsiders.keys()]);
-    const sentence =
-      failed === ""
-        ? "All faults end here. From now on the cluster has to recover by itself."
-        : `All other faults end here. The cluster has to recover without ${failed}.`;
-    this.say(null, 3, sentence);
   }
 
-  recovered(): void {
+  #tell(event: StoryEvent): void {
+    const { node, label, end } = event;
+    const more = event.kind === "recover" ? this.#describeNodes() : event.more;
+    this.#explanations.push({ at: this.#now, event, more });
+    if (label !== undefined) this.mark(node?.place ?? null, label).until = end?.at ?? null;
+  }
+
+  #describeNodes(): string {
     const nodes = (this.#run?.nodes ?? []).map(({ name, place }) => ({
       name,
       state: this.#states[place]?.at(-1) as NodeState,
       labels: listTroubles(this.#troubles, place, this.#now),
     }));
-    this.say(null, 3, describeRecovery(nodes));
+    return describeRecovery(nodes);
+  }
+
+  reachesMajority({ place }: ShownNode): boolean {
+    const states = this.#states.map((list) => list.at(-1) as NodeState);
+    return reachesMajority(this.#linkCuts, states, place, this.#now);
   }
 
   /** Calls begin without a notice, so new ones are found when any call returns. */
@@ -345,7 +312,8 @@ export class TimelineRecorder implements Observer, Teller {
   #calls: { readonly call: HistoryCall; readonly request: ShownAppend | null }[] = [];
 
   #beginRequest({ client, start, question }: HistoryCall): ShownAppend | null {
-    if (question.kind !== "append") return null;
+    // The verdict does not count the simulator's own appends either.
+    if (question.kind !== "append" || client >= AUDITOR_BASE) return null;
     const request: ShownAppend = {
       from: client === OWN_CLIENT ? "you: append" : `client ${client}: append`,
       startedAt: start,
@@ -429,9 +397,4 @@ export class TimelineRecorder implements Observer, Teller {
   unmark(trouble: Trouble | undefined): void {
     if (trouble !== undefined) trouble.until ??= this.#now;
   }
-}
-
-function conditionOf({ self, role, isVoter, membership }: RaftStatus): ShownCondition {
-  if (role !== "follower" || isVoter) return role;
-  return membership.learners.includes(self) ? "learner" : "outside";
 }

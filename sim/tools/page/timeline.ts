@@ -110,6 +110,28 @@ export interface LinkCut {
   until: number | null;
 }
 
+const AWAY: readonly ShownCondition[] = ["absent", "starting", "down", "paused", "lost"];
+
+/** Whether a majority of the node's voters runs, and has links to and from it. `states` are those at `at`. */
+export function reachesMajority(
+  linkCuts: readonly LinkCut[],
+  states: readonly NodeState[],
+  place: number,
+  at: number,
+): boolean {
+  const cutOff = linkCuts
+    .filter(({ from, until }) => from <= at && (until === null || at < until))
+    .flatMap(({ pairs }) => pairs.filter((pair) => pair.includes(place)).flat());
+  const voters = [...states.entries()].filter(
+    ([, { isVoter, cluster }]) => isVoter && cluster === states[place]?.cluster,
+  );
+  const reached = voters.filter(
+    ([other, { condition }]) =>
+      other === place || !(AWAY.includes(condition) || cutOff.includes(other)),
+  );
+  return 2 * reached.length > voters.length;
+}
+
 export interface RunTimeline {
   readonly names: readonly string[];
   /** By place, then by time. */

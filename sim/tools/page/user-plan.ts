@@ -1,6 +1,7 @@
 // The plan that follows from the actions of a user. They are part of the plan, so a link with them
 // repeats the run exactly.
 
+import { withoutExpectations } from "../../expected/expectations.ts";
 import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import { encodeActions, type UserAction } from "./actions.ts";
 
@@ -9,6 +10,8 @@ export const UNTIL_HEALED_MS = 3_600_000;
 /** The client that appends records on behalf of the user. */
 export const OWN_CLIENT = 200;
 const OPERATOR = 201;
+/** Each flipped bit gets a reader with a number of its own. Later numbers are those of programs. */
+const [FIRST_READER, READERS_END] = [202, 240];
 
 /**
  * The plan for a cluster to play with. It is slow enough to watch: a message takes about
@@ -24,7 +27,13 @@ export function playground(seed: string, nodes: number, actions: readonly UserAc
     seed,
     nodes: hasSpare ? Math.min(nodes + 1, 7) : nodes,
     founders: nodes,
-    options: { electionTimeoutMinMs: 300, electionTimeoutMaxMs: 600, heartbeatIntervalMs: 100 },
+    options: {
+      electionTimeoutMinMs: 300,
+      electionTimeoutMaxMs: 600,
+      heartbeatIntervalMs: 100,
+      // Reads then go to the disk, where they meet flipped bits.
+      cacheBytesMax: 0,
+    },
     network: { delayMinMicros: 20_000, delayMeanMicros: 5000 },
     disk: { operationMeanMicros: 200, syncMeanMicros: 4000 },
     operations: [
@@ -43,6 +52,7 @@ export function withActions(draft: PlanDraft, actions: readonly UserAction[]): P
   const operations = [...draft.operations];
   let mishaps: InjectedFault[] = [...draft.mishaps];
   let { healAtMs } = draft;
+  let reader = FIRST_READER;
   for (const action of actions) {
     const { atMs } = action;
     if (atMs >= healAtMs)
@@ -58,8 +68,12 @@ export function withActions(draft: PlanDraft, actions: readonly UserAction[]): P
     else if (action.kind === "add" || action.kind === "remove" || action.kind === "lead")
       operations.push(requestOf(action.kind, action.node, atMs));
     else mishaps.push(plannedFaultOf(action));
+    // Nobody else reads in a playground, so the damage would stay unnoticed.
+    if (action.kind === "corrupt" && reader < READERS_END)
+      operations.push({ kind: "stream", client: reader++, atMs: atMs + 1, node: action.node });
   }
-  return planOf({ ...draft, operations, mishaps, healAtMs });
+  const changed = actions.length > 0 ? withoutExpectations(draft) : draft;
+  return planOf({ ...changed, operations, mishaps, healAtMs });
 }
 
 type InjectedFault = PlanDraft["mishaps"][number];
@@ -84,7 +98,7 @@ function plannedFaultOf(action: FaultAction): InjectedFault {
     case "hang":
       return { kind: "disk-hang", node, of: "all", atMs, forMs, downMs: 0 };
     case "corrupt":
-      return { kind: "bit-rot", node, file: "store", bits: 1, atMs };
+      return { kind: "bit-rot", node, file: "records", bits: 1, atMs };
     case "isolate":
       return { kind: "partition", side: [node], atMs, forMs };
     case "cut":

@@ -39,7 +39,7 @@ test("a picture shows the roles of each node and its faults", () => {
   const reported = reportedIn(draw());
   expect(reported.filter((text) => /^n\d leader, term \d+, /.test(text))).not.toEqual([]);
   expect(reported).toContainEqual(expect.stringMatching(/^n1 paused, .* 2\.200 s to 2\.300 s$/));
-  expect(reported).toContainEqual(expect.stringMatching(/^2\.500 s: n2 loses its power/));
+  expect(reported).toContainEqual(expect.stringMatching(/^2\.500 s: n2 loses power/));
   expect(reported).toContainEqual(expect.stringMatching(/^n2 is down, 2\.500 s to 3\.000 s$/));
   expect(reported).toContainEqual("n0 and n1 n2 are cut off from each other, 1.500 s to 1.800 s");
   expect(reported).toContainEqual(expect.stringMatching(/^\d+ acknowledged$/));
@@ -89,6 +89,26 @@ test("--draw writes the picture, of one whole run", async () => {
   } finally {
     rmSync(path.dirname(file), { recursive: true, force: true });
   }
+});
+
+test("--draw refuses the name of another format", async () => {
+  const lines: string[] = [];
+  expect(await main(["--seed", "1", "--draw", "x.png"], (line) => void lines.push(line))).toBe(64);
+  expect(lines).toEqual(["error: --draw: the picture is SVG, so name it x.svg"]);
+});
+
+test("a removed node is drawn as no member, and only a learner as a learner", () => {
+  const sketch = new DrawingRecorder();
+  const operations = [
+    { kind: "demote-member", client: 0, atMs: 1000, node: 2 },
+    { kind: "remove-member", client: 0, atMs: 2000, node: 2 },
+  ];
+  const report = runPlan(planOf({ ...PLAN, operations, mishaps: [] }), sketch.observers);
+  const roles = reportedIn(drawingOf(sketch, report, "a plan")).filter((text) => /^n2 /.test(text));
+  expect(roles.slice(-2)).toEqual([
+    expect.stringMatching(/^n2 learner, term \d+, 1\.\d+ s to 2\./),
+    expect.stringMatching(/^n2 is no member, 2\./),
+  ]);
 });
 
 function makeFolder(): string {

@@ -98,7 +98,7 @@ describe("two runs", () => {
     const texts = describeDivergence(await diffRuns(PLAN, plan));
     expect(texts[0]).toMatch(/first \d+ events/);
     const parted = texts.filter((line) => line.startsWith("> "));
-    expect(parted[0]).toMatch(/3\.000000 {2}n0 {2}crash +loses its power/);
+    expect(parted[0]).toMatch(/3\.000000 {2}n0 {2}crash +loses power/);
     expect(parted).toHaveLength(2);
     const [one, other] = [texts.indexOf(parted[0] ?? ""), texts.indexOf(parted[1] ?? "")];
     expect(texts[one - 1]).toBe(texts[other - 1]);

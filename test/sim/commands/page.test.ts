@@ -125,6 +125,7 @@ test.for([
   ["plan=%7B%22format%22%3A1%2C%2", "its plan is cut off", 0],
   ["seed=1&nodes=3&bug=other", 'no bug "other"', 0],
   ["se", "no valid seed", 0],
+  ["seed=1&nodes=3&do=2001isolate0_2702append", "is cut off", 2],
 ] as const)("the link %s has an error, and keeps its valid actions", ([address, why, kept]) => {
   const { state, problem } = decodeAddress(`#${address}`, ["known"]);
   expect(problem).toContain(why);
@@ -136,6 +137,62 @@ test("a link has everything that the page shows", () => {
   const { actions } = decodeActions("5cut-one-way0-1_6end");
   const state = { ...FIRST_PAGE, actions, bug: "known", atMs: 7 };
   expect(decodeAddress(encodeAddress(state), ["known"])).toEqual({ state, problem: null });
+});
+
+test("a link that is cut anywhere before its time has an error", () => {
+  const { actions } = decodeActions("2001isolate0_2702append_7686heal");
+  for (const source of [PLAYGROUND, { kind: "seed", seed: "123", profile: "disks" }] as const) {
+    const link = encodeAddress({ source, actions, bug: "known", atMs: 9680 });
+    for (let length = 1; length <= link.indexOf("9680"); length++)
+      expect(decodeAddress(link.slice(0, length), ["known"]).problem).toMatch(
+        /cut off|cannot be shown/,
+      );
+  }
+});
+
+test("a leader that is cut off says why it steps down, and one that hands over does not say that", () => {
+  const cutOff = /^n0 steps down: it has lost its majority\. .* appends wait/m;
+  expect(tell(timelineOf("2000isolate0"))).toMatch(cutOff);
+  expect(tell(timelineOf("2000lead1"))).toMatch(/^n0 steps down: it has heard of term/m);
+});
+
+test("a split vote is explained", () => {
+  const mishaps = [
+    { kind: "crash", node: "leader", how: "process", atMs: 1500, downMs: 3000 },
+    {
+      kind: "rule",
+      message: "vote-request",
+      verdict: "deliver-after",
+      afterMs: 900,
+      atMs: 1500,
+      forMs: 2000,
+    },
+  ];
+  const told = tell(
+    runDraft({
+      mishaps,
+      healAtMs: 4000,
+      options: { electionTimeoutMaxMs: 151, lostLeaderDivisor: 1 },
+      network: { delayMinMicros: 20_000 },
+    }),
+  );
+  expect(told).toMatch(/^n\d and n\d stood in term \d+ at once, and split the votes\./m);
+  expect(tell(timelineOf([]))).not.toContain("split");
+});
+
+test.for([0, 1])("a bit that is flipped on n%i is found and repaired", (node) => {
+  expect(tell(timelineOf(`3000corrupt${node}`))).toMatch(
+    new RegExp(
+      `n${node} has 1 flipped bit.*n${node} finds that entry \\d+ is corrupt.*n${node} has no corrupt entry`,
+      "s",
+    ),
+  );
+});
+
+test("the verdict counts the appends of the list", () => {
+  const { ending, requests } = timelineOf("1000end");
+  const acknowledged = requests.filter(({ outcome }) => outcome === "ok").length;
+  expect(ending?.headline).toContain(`: ${acknowledged} appends acknowledged`);
 });
 
 test("the page's first seed, and those of the manual, have the digest of the command", async () => {
@@ -202,7 +259,7 @@ test("a node that has failed for good is marked, and is not said to have the lea
   const timeline = runDraft({ outside: [{ node: 2, how: "cut" }] });
   expect(tell(timeline)).toContain("n2 fails for good: all its links are cut.");
   expect(tell(timeline)).toMatch(
-    /recovered\. n[01] leads, and n[01] has the same log\. n2 has failed for good/,
+    /recovered, without n2\. n[01] leads, and n[01] has the same log\. n2 has failed for good/,
   );
   expect(listTroubles(timeline.troubles, 2, timeline.endsAt)).toEqual(["failed for good"]);
   expect(timeline.linkCuts.filter(({ until }) => until === null)[0]?.pairs).toHaveLength(4);
@@ -246,7 +303,7 @@ test("the page describes a slow disk, and marks it until it is healed", () => {
 
 test("a single node is cut off from nobody", () => {
   const mishaps = [{ kind: "partition", side: [0], atMs: 1000, forMs: 100 }];
-  expect(tell(runDraft({ nodes: 1, mishaps }))).not.toMatch(/cut off|can reach/);
+  expect(tell(runDraft({ nodes: 1, mishaps }))).not.toMatch(/partition/);
 });
 
 test("correct nodes are accused of nothing, and the end of a run is an event", () => {
@@ -283,9 +340,9 @@ test("a node that is starved of CPU has one sentence, not one for each pause", (
   const plan = { format: 1, seed: "1", nodes: 3, operations: [], mishaps, healAtMs: 2000 };
   const { explanations } = timelineOf([], { kind: "plan", text: JSON.stringify(plan) });
   const said = explanations.flatMap(
-    ({ sentence }) => /n1 (freezes|is starved|goes on)/.exec(sentence)?.[1] ?? [],
+    ({ sentence }) => /n1 (is paused|is starved|resumes)/.exec(sentence)?.[1] ?? [],
   );
-  expect(said).toEqual(["is starved", "goes on"]);
+  expect(said).toEqual(["is starved", "resumes"]);
 });
 
 test("the diagram has the last messages of a node in their order, and each heartbeat once", () => {

@@ -102,7 +102,48 @@ async function goToEnd(page: Page): Promise<void> {
   });
 }
 
+/** Whether the element is on the screen, and above a phone's bar of buttons. */
+function isInView(page: Page, selector: string): Promise<boolean> {
+  return page.evaluate(`{
+    const [box, bar] = ["${selector}", "#bar"].map((each) => document.querySelector(each));
+    const end = getComputedStyle(bar).position === "fixed" ? bar.getBoundingClientRect().top : innerHeight;
+    box.getBoundingClientRect().top > -1 && box.getBoundingClientRect().bottom < end + 1;
+  }`);
+}
+
 describe.skipIf(isExcused)("the simulator's page", () => {
+  test("stays at the moment of a link, also after an action", async () => {
+    const page = await open("#seed=1&nodes=3&at=3000");
+    await press(page, "Crash");
+    expect([await read(page, "#play"), await read(page, "#clock")]).toEqual(["Play", "3.00 s"]);
+  });
+
+  test("offers a link if it is served from a site", async () => {
+    const page = await browser.newPage();
+    // The browser gets the file from this test, and opens no connection.
+    await page.route("**", (route) => route.fulfill({ path: file }));
+    await page.goto("https://pages.invalid/run.html#seed=1&nodes=3&at=3000");
+    await settle(page);
+    await press(page, "Copy a link");
+    expect(await page.getByLabel("The link").inputValue()).toBe(
+      "https://pages.invalid/run.html#link&seed=1&nodes=3&at=3000",
+    );
+  });
+
+  test("goes to any fault at once, and lists all events", async () => {
+    const crashes = Array.from(
+      { length: 8 },
+      (_, nth) => `${2000 * (nth + 1)}crash1_${2000 * nth + 3000}start1`,
+    );
+    const page = await open(`#seed=1&nodes=3&do=${crashes.join("_")}_18000end&at=18000`);
+    expect(await read(page, "#explanations")).not.toContain("n0 starts.");
+    await page.getByLabel("All events").check();
+    expect(await read(page, "#explanations")).toMatch(/All promises were kept.*n0 starts\./s);
+    await page.getByLabel("Go to a fault").selectOption({ index: 1 });
+    expect(await read(page, "#clock")).toBe("2.00 s");
+    expect(await page.getByRole("button", { name: /^n1: down/ }).count()).toBe(1);
+  });
+
   test("has the same run as Node.js", async () => {
     const page = await open();
     await goToEnd(page);
@@ -112,6 +153,7 @@ describe.skipIf(isExcused)("the simulator's page", () => {
 
   test("crashes the leader when asked, elects another, and has both in its address", async () => {
     const page = await open("#seed=1&nodes=3&at=3000");
+    await press(page, "Play");
     const leader = page.getByRole("button", { name: /^n\d: leader/ });
     const first = (await leader.getAttribute("aria-label"))?.slice(0, 2);
     await leader.click();
@@ -137,6 +179,13 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     expect(await lastMessage.textContent()).toContain("I have stored up to entry");
     expect(await read(page, "#sequence .cause")).toContain("has fsynced only");
     expect(await page.locator("#sequence li").last().textContent()).toContain("broken");
+    await page.locator("#bug").selectOption("");
+    await settle(page);
+    await goToEnd(page);
+    expect(await verdict.textContent()).not.toContain("A promise is broken");
+    expect(await read(page, "#why")).toMatch(
+      /for the bug ack-before-fsync\. .* with none, it may pass/,
+    );
   });
 
   test("begins with a leader, and has the buttons for faults on a phone's first screen", async () => {
@@ -198,6 +247,9 @@ describe.skipIf(isExcused).each(SCREENS)("what the page shows on $name", ({ view
     await settle(page);
     expect(await read(page, "#notice")).toMatch(new RegExp(`program.*--seed ${seed} --page`));
     expect((await page.locator("#notice").boundingBox())?.y).toBeLessThan(100);
+    await press(page, "Next seed that runs whole");
+    await expect.poll(() => page.locator("#notice").isVisible()).toBe(false);
+    expect(Number(await page.locator("#seed").inputValue())).toBeGreaterThan(Number(seed));
   });
 
   test("names a scenario in its menu, and marks the node that fails for good", async () => {
@@ -230,11 +282,13 @@ describe.skipIf(isExcused).each(SCREENS)("what the page shows on $name", ({ view
     ["#seed=1&nodes=3&bug=unheard-of", 'no bug "unheard-of"'],
     ["#seed=1&nodes=3&do=1500crash6", "there are 3 nodes"],
     ["#seed=1&nodes=3&do=9500crash0_25", 'at "25"'],
+    ["#seed=1&nodes=3&do=2001isolate0_2702append", "cut off"],
   ] as const)("has an error for %s, and still works", async ([address, why]) => {
     const page = await open(address, screen);
     await findButton(page, "Crash").waitFor();
     expect(await read(page, "#error")).toContain(why);
     await press(page, "Crash");
+    await press(page, "Play");
     const clock = await read(page, "#clock");
     await expect.poll(() => read(page, "#clock")).not.toBe(clock);
     expect(await page.locator("#error").isVisible()).toBe(false);
@@ -255,17 +309,19 @@ describe.skipIf(isExcused).each(SCREENS)("what the page shows on $name", ({ view
 describe.skipIf(isExcused).each(SCREENS)("what a user does on $name", ({ viewport }) => {
   const screen = { viewport, reducedMotion: "reduce" };
 
-  test("is kept as a link, and as a plan with the command's digest", async () => {
+  test("is kept as a page, and as a plan with the command's digest", async () => {
     const page = await open("#seed=1&nodes=3&at=2000", screen);
     await press(page, "Isolate");
     await press(page, "Append a record");
     const [said, repeated] = await saveAndRepeat(page);
     expect(said).toBe(repeated);
     await press(page, "End the faults and check all promises");
-    await press(page, "Copy a link");
-    const link = new URL(await page.getByLabel("The link").inputValue());
-    const other = await open(link.hash, screen);
-    await goToEnd(other);
+    const downloading = page.waitForEvent("download");
+    await press(page, "Save as a page");
+    const sent = path.join(folder, "colleague", "sent.html");
+    await (await downloading).saveAs(sent);
+    const other = await open("", screen, sent);
+    expect(new URL(other.url()).hash).toBe(new URL(page.url()).hash);
     const [, digest] = await saveAndRepeat(page);
     expect(await read(other, "#verdict")).toContain(`digest ${digest}`);
   });
@@ -276,7 +332,7 @@ describe.skipIf(isExcused).each(SCREENS)("what a user does on $name", ({ viewpor
       sim("--plan", PLAN_WITH_PROGRAMS, "--page", recording, "--json").split("\n")[0] ?? "",
     );
     const page = await open("", screen, recording);
-    expect(await page.locator("body").innerText()).not.toMatch(/a link|Crash/);
+    expect(await page.locator("body").innerText()).not.toMatch(/a link|as a page|Crash/);
     expect(await saveAndRepeat(page)).toEqual([digest, digest]);
   });
 
@@ -298,7 +354,7 @@ describe.skipIf(isExcused).each(SCREENS)("what a user does on $name", ({ viewpor
     expect(isWaiting).toBe(true);
     await settle(page);
     expect(page.url()).toMatch(/do=3001isolate\d_3002heal&/);
-    expect(await read(page, "#explanations")).toMatch(/can reach .* again/);
+    expect(await read(page, "#explanations")).toMatch(/partition between .* ends/);
   });
 
   test("comes back by the browser's Back button, after it was replaced", async () => {
@@ -308,8 +364,27 @@ describe.skipIf(isExcused).each(SCREENS)("what a user does on $name", ({ viewpor
     expect(await read(page, "#kept")).toContain("replaced");
     await page.goBack();
     await expect.poll(() => read(page, "#clock")).toBe("3.00 s");
-    await press(page, "Copy a link");
-    expect(await page.getByLabel("The link").inputValue()).toContain("do=5000crash1&");
+    expect(page.url()).toContain("do=5000crash1&");
+  });
+
+  test("shows the verdict as soon as the faults are ended", async () => {
+    const page = await open("#seed=1&nodes=3&at=2000", screen);
+    await press(page, "End the faults and check all promises");
+    expect(await read(page, "#verdict")).toContain("All promises were kept");
+    expect(await isInView(page, "#verdict")).toBe(true);
+  });
+
+  test("keeps the cluster in view, and says why appends wait", async () => {
+    const page = await open("#seed=1&nodes=3&do=2001isolate0&at=2100", screen);
+    await page.locator("#cluster").evaluate((cluster) => cluster.scrollIntoView());
+    const top = await page.evaluate("scrollY");
+    await press(page, "Append a record");
+    expect(await read(page, "#requests")).toContain(
+      "you: append: waits, because no leader has a majority",
+    );
+    await press(page, "Heal everything");
+    expect(await page.evaluate("scrollY")).toBe(top);
+    expect(await isInView(page, "#cluster")).toBe(true);
   });
 
   test("keeps the guide after an append, and the focus after a crash", async () => {

@@ -45,9 +45,6 @@ export class AppDrawing extends DrawingRecorder {
   write(file: string, { plan, failure, report, phases, visits, endMs }: AppOutcome): void {
     const name = `seed ${plan.seed}`;
     const title = failure === null ? `PASS ${name}` : `FAIL ${name}: ${failure.code}`;
-    for (const { incidents } of this.tracks)
-      for (const [nth, incident] of incidents.entries())
-        incidents[nth] = { ...incident, at: shifted(incident.at) };
     for (const [process, own] of phases) for (const phase of own) this.#markFault(process, phase);
     const violation = report.violation && { ...report.violation, at: shifted(report.violation.at) };
     const shown = { ...report, violation, simulatedMs: endMs };

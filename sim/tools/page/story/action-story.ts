@@ -17,7 +17,7 @@ const WORDS: Readonly<Record<UserAction["kind"], readonly [did: string, idle: st
   slow: ["slow down the disk of NODE", NO_FAULT],
   hang: ["make the disk of NODE hang", NO_FAULT],
   corrupt: [
-    "flip a bit on the disk of NODE",
+    "flip a bit in a record on the disk of NODE, and have a client read there",
     "the simulator does only such damage as a cluster can survive",
   ],
   isolate: ["isolate NODE", NO_FAULT],

@@ -34,6 +34,8 @@ export class RaftStory {
   readonly #requests = new Map<string, VoteRequest>();
   /** The nodes that have granted their vote, for each candidate and term. */
   readonly #votes = new Map<string, Set<string>>();
+  /** By cluster and term: the candidates of an election that nobody has won. */
+  readonly #candidates = new Map<string, string[]>();
   /** By cluster and name. */
   readonly #removals = new Map<string, Trouble>();
   /** The place of each member, by cluster and name. */
@@ -73,23 +75,44 @@ export class RaftStory {
     return log;
   }
 
-  #tellRole({ node, raft }: KnownNode, before: RaftStatus): void {
+  #tellRole({ node, cluster, raft }: KnownNode, before: RaftStatus): void {
     const { role, term, leader } = raft;
     const say = (weight: 1 | 3, what: string) => this.#teller.say(node, weight, what);
     if (role === "leader") {
       if (before.role !== role || before.term !== term) this.#tellElection(node, raft);
+      this.#candidates.delete(`${cluster} ${term}`);
       return;
     }
-    if (before.role === "leader")
-      say(3, term > before.term ? `steps down: it has heard of term ${term}.` : "steps down.");
+    if (before.role === "leader") say(3, `steps down${this.#explainStepDown(node, raft, before)}.`);
+    const standsAgain = role === "pre-candidate" || (role === "candidate" && term > before.term);
+    if (before.role === "candidate" && standsAgain) this.#tellSplitVote(cluster, before.term);
     if (role === "pre-candidate" && before.role !== role)
       say(1, "hears from no leader, and asks whether the others would vote for it.");
-    if (role === "candidate" && (before.role !== role || before.term !== term))
+    if (role === "candidate" && (before.role !== role || before.term !== term)) {
+      this.#candidates.getOrInsert(`${cluster} ${term}`, []).push(node.name);
       say(1, `stands for election in term ${term}, and votes for itself.`);
+    }
     if (leader !== null && (leader !== before.leader || term !== before.term))
       say(1, `follows ${nameOf(leader)}, the leader of term ${term}.`);
     else if (role === "follower" && before.role !== role && before.role !== "leader")
       say(1, `no longer stands for election (term ${term}).`);
+  }
+
+  #explainStepDown(node: ShownNode, raft: RaftStatus, before: RaftStatus): string {
+    if (raft.term > before.term) return `: it has heard of term ${raft.term}`;
+    if (!raft.isVoter) return ": it is no longer a voter";
+    return this.#teller.reachesMajority(node)
+      ? ""
+      : ": it has lost its majority. Nothing commits without one, so appends wait for a leader that has it";
+  }
+
+  /** The election of a candidate has timed out. */
+  #tellSplitVote(cluster: number, term: number): void {
+    const candidates = this.#candidates.get(`${cluster} ${term}`) ?? [];
+    if (candidates.length < 2) return;
+    this.#candidates.delete(`${cluster} ${term}`);
+    const split = `${listOf(candidates.sort())} stood in term ${term} at once, and split the votes`;
+    this.#teller.say(null, 1, `${split}. Random timeouts let one of them be first next time.`);
   }
 
   #tellElection(node: ShownNode, { self, term, membership }: RaftStatus): void {

@@ -1,4 +1,4 @@
-// Describes a cluster that has recovered, from what its nodes have at that moment.
+// Describes the nodes of a cluster when its recovery ends.
 
 import { plural } from "../../../../src/core/base/encoding/counts.ts";
 import { listOf } from "../../../observe/format.ts";
@@ -24,7 +24,7 @@ export function describeRecovery(nodes: readonly NamedState[]): string {
     const entries = plural(node.state.last, "entry", "entries");
     sentences.push(`${node.name} ${explainAbsence(node) ?? "differs"}, with ${entries}.`);
   }
-  return ["The cluster has recovered.", ...sentences].join(" ");
+  return sentences.join(" ");
 }
 
 function hasSameLog({ state }: NamedState, other: NamedState): boolean {

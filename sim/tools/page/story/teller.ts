@@ -12,6 +12,8 @@ export interface Teller {
   say(node: ShownNode | null, weight: Caption["weight"], what: string): void;
   /** Adds a sentence about something that a correct node never does. */
   accuse(node: ShownNode, what: string): void;
+  /** Whether the node can now exchange messages with a majority of the voters. */
+  reachesMajority(node: ShownNode): boolean;
   /** Begins a trouble now. */
   mark(place: number | null, label: string): Trouble;
   /** Ends a trouble now, unless it has ended. */

@@ -120,7 +120,11 @@ function choicesFor(timeline: RunTimeline, state: NodeState, node: number): Choi
       hint: "Each operation takes 50 times as long",
       action: { kind: "slow", node },
     },
-    { label: "Flip a bit", hint: "On its disk, at rest", action: { kind: "corrupt", node } },
+    {
+      label: "Flip a bit",
+      hint: "In a record on its disk, which a client then reads",
+      action: { kind: "corrupt", node },
+    },
     { label: "Isolate", hint: "Cut all its links", action: { kind: "isolate", node } },
   ];
   if (state.condition === "outside")

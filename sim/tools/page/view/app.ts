@@ -7,7 +7,7 @@ import type { RunTimeline } from "../timeline.ts";
 import { ActionButtons, type NewAction } from "./action-buttons.ts";
 import { byId, write } from "./dom.ts";
 import { BUGS, EngineClient } from "./engine-client.ts";
-import { offerLink, offerPlan, tellKept } from "./keeping.ts";
+import { offerPlan, offerRun, tellKept } from "./keeping.ts";
 import { describePage, fillBugs, fillSources } from "./menus.ts";
 import { Player } from "./player.ts";
 
@@ -36,17 +36,17 @@ class App {
   begin(): void {
     fillSources(
       (source) => this.#change({ source, actions: [] }),
-      () =>
-        this.#ask(this.#engine.call("findSeed", this.#state.bug), (seed) => this.#chooseSeed(seed)),
+      () => this.#findSeed(),
     );
     fillBugs((bug) => this.#change({ bug }));
     const onClick = (id: string, act: () => void) => byId(id).addEventListener("click", act);
     onClick("again", () => this.#change({ actions: [] }));
     onClick("show-bug", () => this.#showBug());
+    onClick("next-seed", () => this.#findSeed());
     onClick("save", () => this.#save());
     onClick("link", () => {
       this.#writeAddress();
-      void offerLink();
+      void offerRun();
     });
     const seed = byId<HTMLInputElement>("seed");
     seed.addEventListener("change", () => this.#chooseSeed(seed.value.trim()));
@@ -80,10 +80,25 @@ class App {
     else complain("A seed is a word of letters and digits.");
   }
 
-  #showBug(): void {
-    this.#ask(this.#engine.call("search", this.#state.bug), (text) =>
-      this.#change({ source: { kind: "plan", text }, actions: [] }),
+  #findSeed(): void {
+    const { source, bug } = this.#state;
+    const found = this.#engine.call("findSeed", bug, { source, actions: [], openUntilMs: 0 });
+    this.#ask(found, (seed) =>
+      this.#change({ source: { kind: "seed", seed, profile: DEFAULT_PROFILE }, actions: [] }),
     );
+  }
+
+  /** The caption names its bug, so it stays true when the reader chooses another one. */
+  #showBug(): void {
+    const { bug } = this.#state;
+    const why = [
+      `A search among runs with partitions and crashes has found this small plan for the bug ${bug}.`,
+      "It breaks a promise with that bug. With another one or with none, it may pass.",
+    ];
+    this.#ask(this.#engine.call("search", bug), (found) => {
+      const text = JSON.stringify({ ...JSON.parse(found), why });
+      this.#change({ source: { kind: "plan", text }, actions: [] });
+    });
   }
 
   #restart(state: PageState): void {
@@ -102,7 +117,7 @@ class App {
     this.#remember();
     this.#state = { ...this.#state, actions: [...earlier, { ...action, atMs } as UserAction] };
     // The next click gets a later time, even if it comes before the engine's answer.
-    this.#player.branch(atMs * 1000);
+    this.#player.branch(atMs * 1000, action.kind === "end");
     this.#writeAddress();
     if (action.kind === "end") this.#buttons.disable("The faults have ended.");
     const replaced =

@@ -1,7 +1,14 @@
 // The lists beside the cluster: the events, in sentences, and the requests of clients.
 
-import type { Caption, RunTimeline, ShownAppend } from "../timeline.ts";
-import { html, lastBefore, set, write } from "./dom.ts";
+import {
+  type Caption,
+  type LinkCut,
+  type NodeState,
+  type RunTimeline,
+  reachesMajority,
+  type ShownAppend,
+} from "../timeline.ts";
+import { byId, html, lastBefore, set, write } from "./dom.ts";
 
 const SHOWN = 40;
 const REQUESTS_SHOWN = 5;
@@ -9,18 +16,35 @@ const REQUESTS_SHOWN = 5;
 export class ExplanationsView {
   readonly #root: HTMLElement;
   readonly #goTo: (at: number) => void;
+  readonly #faults = byId<HTMLSelectElement>("faults");
+  readonly #whole = byId<HTMLInputElement>("whole-run");
   /** Without the usual traffic. */
   #explanations: readonly Caption[] = [];
+  #at = 0;
+  /** The last explanation in the list. */
   #last = -2;
 
   constructor(root: HTMLElement, goTo: (at: number) => void) {
     this.#root = root;
     this.#goTo = goTo;
+    this.#faults.addEventListener("change", () => goTo(Number(this.#faults.value)));
+    this.#whole.addEventListener("change", () => {
+      this.#last = -2;
+      this.draw(this.#at);
+    });
   }
 
   show(timeline: RunTimeline): void {
     this.#explanations = timeline.explanations.filter(({ weight }) => weight > 0);
     this.#last = -2;
+    const faults = this.#explanations.filter(({ weight }) => weight === 2);
+    this.#faults.hidden = faults.length === 0;
+    this.#faults.replaceChildren(
+      html("option", { hidden: true, selected: true }, "Go to a fault"),
+      ...faults.map(({ at, sentence }) =>
+        html("option", { value: at }, `${describeTime(at)} ${sentence}`),
+      ),
+    );
   }
 
   /** The time of the next explanation in this direction; null if there is none. */
@@ -31,14 +55,20 @@ export class ExplanationsView {
   }
 
   draw(at: number): void {
-    const last = lastBefore(this.#explanations, at, ({ at: when }) => when);
+    this.#at = at;
+    // The same fault can then be chosen again.
+    if (this.#faults.selectedIndex > 0 && Number(this.#faults.value) !== at)
+      this.#faults.selectedIndex = 0;
+    const isWhole = this.#whole.checked;
+    const last = lastBefore(this.#explanations, isWhole ? Infinity : at, ({ at: when }) => when);
     if (last === this.#last) return;
     this.#last = last;
-    const shown = fold(this.#explanations.slice(0, last + 1));
+    const past = this.#explanations.slice(0, last + 1).toReversed();
+    const shown = isWhole ? past.map((explanation) => ({ explanation, times: 1 })) : fold(past);
     const hadFocus = this.#root.contains(document.activeElement);
     this.#root.replaceChildren(
       ...shown.map(({ explanation, times }) => {
-        const time = html("time", {}, `${(explanation.at / 1e6).toFixed(2)} s`);
+        const time = html("time", {}, describeTime(explanation.at));
         const button = html("button", { type: "button", title: "Go to this moment" }, time);
         button.append(` ${explanation.sentence}`);
         if (times > 1) button.append(" ", html("small", {}, `${times} times`));
@@ -50,11 +80,15 @@ export class ExplanationsView {
   }
 }
 
-/** The last lines, latest first. Equal ones become one, unless a fault or a new leader lies between. */
+function describeTime(at: number): string {
+  return `${(at / 1e6).toFixed(2)} s`;
+}
+
+/** The first lines of a list that begins with the latest. Equal ones become one, unless a fault or a new leader lies between. */
 function fold(all: readonly Caption[]): { explanation: Caption; times: number }[] {
   const lines: ReturnType<typeof fold> = [];
   let since = 0;
-  for (const explanation of all.toReversed()) {
+  for (const explanation of all) {
     const equal = lines
       .slice(since)
       .find((line) => line.explanation.sentence === explanation.sentence);
@@ -78,6 +112,7 @@ const OUTCOMES: Readonly<Record<ShownAppend["outcome"], string>> = {
 export class RequestsView {
   readonly #rows: HTMLElement[];
   #requests: readonly ShownAppend[] = [];
+  #linkCuts: readonly LinkCut[] = [];
 
   constructor(root: HTMLElement) {
     this.#rows = Array.from({ length: REQUESTS_SHOWN }, () => html("li"));
@@ -86,9 +121,17 @@ export class RequestsView {
 
   show(timeline: RunTimeline): void {
     this.#requests = timeline.requests.toSorted((a, b) => a.startedAt - b.startedAt);
+    this.#linkCuts = timeline.linkCuts;
   }
 
-  draw(at: number): void {
+  draw(at: number, states: readonly NodeState[]): void {
+    // The processes of other protocols have no voters.
+    const canCommit =
+      !states.some(({ isVoter }) => isVoter) ||
+      states.some(
+        ({ condition }, place) =>
+          condition === "leader" && reachesMajority(this.#linkCuts, states, place, at),
+      );
     const last = lastBefore(this.#requests, at, ({ startedAt }) => startedAt);
     for (const [nth, row] of this.#rows.entries()) {
       const request = this.#requests[last - nth];
@@ -99,8 +142,9 @@ export class RequestsView {
       const where = request.offset !== null && outcome === "ok" ? `, offset ${request.offset}` : "";
       const tries =
         isOver && (request.attempts ?? 1) > 1 ? `, after ${request.attempts} attempts` : "";
+      const why = isOver || canCommit ? "" : ", because no leader has a majority";
       set(row, "class", outcome);
-      write(row, `${request.from}: ${OUTCOMES[outcome]}${where}${tries}`);
+      write(row, `${request.from}: ${OUTCOMES[outcome]}${why}${where}${tries}`);
     }
   }
 }

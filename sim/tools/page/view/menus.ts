@@ -111,6 +111,7 @@ export function describePage(state: PageState, timeline: RunTimeline): void {
   write(byId("breaks"), name == null ? "" : `The bug ${name} is in the code. ${breaks}`);
   byId("show-bug").hidden = isRecorded || bug === null;
   byId("why").replaceChildren(...describeSource(state, timeline));
+  byId("next-seed").hidden = source.kind !== "seed";
   byId("notice").replaceChildren(...describeOmission(source, timeline));
 }
 

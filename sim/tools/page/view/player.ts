@@ -29,7 +29,7 @@ export class Player {
   isHeld = false;
   readonly #cluster = new ClusterView(byId("cluster"), (place) => this.#select(place));
   readonly #logs = new LogsView(byId("logs"));
-  readonly #explanations = new ExplanationsView(byId("explanations"), (at) => this.#goTo(at));
+  readonly #explanations = new ExplanationsView(byId("explanations"), (at) => this.#stopAt(at));
   readonly #sequence = new SequenceView(byId("sequence"));
   readonly #requests = new RequestsView(byId("requests"));
   readonly #buttons: ActionButtons;
@@ -43,6 +43,8 @@ export class Player {
   #isPlaying = false;
   /** Nobody has chosen a moment of the next timeline. */
   #isNew = true;
+  /** The next timeline is shown at its end. */
+  #wantsVerdict = false;
   #selected: number | null = null;
   #lastFrame = 0;
   #drawnUntil = 0;
@@ -69,17 +71,18 @@ export class Player {
     return this.isOpen ? Math.min(end, this.#seen) : end;
   }
 
-  /** Prepares for another run. At 0, it begins where it gets interesting. */
+  /** Prepares for another run. At 0, it plays from where it gets interesting. A link's moment stays until the reader goes on. */
   rewind(at: number): void {
     this.#shown = null;
     this.#selected = null;
     [this.#at, this.#seen, this.#isNew] = [at, at, at === 0];
-    this.#isPlaying = !matchMedia("(prefers-reduced-motion: reduce)").matches;
+    this.#wantsVerdict = false;
+    this.#isPlaying = at === 0 && !matchMedia("(prefers-reduced-motion: reduce)").matches;
   }
 
-  /** Prepares for a run that is the same up to this time. */
-  branch(at: number): void {
-    [this.#at, this.#seen, this.#isPlaying] = [at, at, true];
+  /** Prepares for a run that is the same up to this time. A pause goes on. */
+  branch(at: number, wantsVerdict: boolean): void {
+    [this.#at, this.#seen, this.#wantsVerdict] = [at, at, wantsVerdict];
   }
 
   show(timeline: RunTimeline, state: PageState): void {
@@ -95,15 +98,17 @@ export class Player {
     if ((this.#selected ?? 0) >= timeline.names.length) this.#selected = null;
     const isPlayground = state.source.kind === "playground";
     const showsFailure = this.#isNew && timeline.ending?.isGood === false && !isPlayground;
-    if (showsFailure) [this.#at, this.#isPlaying] = [timeline.endsAt, false];
+    const showsVerdict = showsFailure || (this.#wantsVerdict && timeline.ending !== null);
+    if (showsVerdict) [this.#at, this.#isPlaying] = [timeline.endsAt, false];
     else if (this.#isNew) this.#at = findFirstMoment(timeline, isPlayground);
     this.#at = Math.min(this.#at, timeline.endsAt);
-    this.#isNew = false;
+    [this.#isNew, this.#wantsVerdict] = [false, false];
     byId("verdict").hidden = true;
     this.#drawnUntil = 0;
     this.#draw();
     // A notice at the top must be seen first.
     if (showsFailure && timeline.omitted === undefined) byId("verdict").scrollIntoView();
+    else if (showsVerdict && !showsFailure) byId("verdict").scrollIntoView({ block: "nearest" });
   }
 
   // ---- time ----
@@ -129,10 +134,14 @@ export class Player {
   }
 
   #step(direction: 1 | -1): void {
-    this.#isPlaying = false;
     const next = this.#explanations.next(this.#at, direction);
     // If nothing happens any more in a playground, a step goes as far as it has run.
-    this.#goTo(next ?? (direction > 0 ? Infinity : 0));
+    this.#stopAt(next ?? (direction > 0 ? Infinity : 0));
+  }
+
+  #stopAt(at: number): void {
+    this.#isPlaying = false;
+    this.#goTo(at);
   }
 
   #toggle(): void {
@@ -194,7 +203,8 @@ export class Player {
     const leader = states.findIndex(({ condition }) => condition === "leader");
     if (leader >= 0 && state.source.kind === "playground") this.#selected ??= leader;
     this.#cluster.draw(at, states, this.#selected);
-    for (const view of [this.#explanations, this.#requests]) view.draw(at);
+    this.#explanations.draw(at);
+    this.#requests.draw(at, states);
     this.#logs.draw(states);
     const done = state.actions.filter(({ atMs }) => atMs * 1000 <= at);
     write(byId("guide"), this.isOpen ? guideOf(done, timeline.names, states) : "");
