@@ -51,9 +51,14 @@ async function numbersOf(
 ): Promise<{ readonly report: RunReport; readonly numbers: number[] }> {
   const numbers: number[] = [];
   const formatter = new EventFormatter((formatted) => {
-    if (formatted.node !== null) numbers.push(numberOf(formatted));
+    if (isCompared(formatted)) numbers.push(numberOf(formatted));
   });
   return { report: await runPlanAsync(plan, [formatter]), numbers };
+}
+
+/** The beginning of a fault does not count, because the question is what it changes. */
+function isCompared({ node, kind }: FormattedEvent): boolean {
+  return node !== null && kind !== "fault";
 }
 
 /** FNV-1a over the text of an event. */
@@ -75,7 +80,7 @@ async function linesOf(plan: Plan, from: number, to: number): Promise<DiffLine[]
   const lines: DiffLine[] = [];
   let count = 0;
   const formatter = new EventFormatter((formatted) => {
-    const number = formatted.node === null ? null : count;
+    const number = isCompared(formatted) ? count : null;
     if (count >= from && count < to) lines.push({ number, text: describeFormatted(formatted) });
     if (number !== null) count++;
   });

@@ -76,7 +76,7 @@ export const COMPARISONS = {
   ">=": (count: number, limit: number) => count >= limit,
 } as const;
 
-export interface Expectation {
+export interface PlannedExpectation {
   /** These must come first, in this order. */
   readonly after: readonly string[];
   readonly counted: string;
@@ -86,14 +86,14 @@ export interface Expectation {
   readonly until: string | null;
 }
 
-export function parseExpectation(line: string): Expectation {
+export function parseExpectation(line: string): PlannedExpectation {
   const [sequence = "", until = null] = line.split(", until ");
   const after = sequence.split(", then ");
   const [counted = "", comparison = ">", limit = "0"] = (after.pop() ?? "").split(/ ([<>]=?|=) /);
   return {
     after,
     counted,
-    comparison: comparison as Expectation["comparison"],
+    comparison: comparison as PlannedExpectation["comparison"],
     limit: /^\d+$/.test(limit) ? Number(limit) : limit,
     until,
   };
