@@ -46,7 +46,7 @@ export interface SerfMember {
 }
 
 /**
- * Called for changes of other members, and for events and queries. An exception in a handler is
+ * Called for changes of other members, and for events and queries. If a handler throws or rejects, that is
  * reported as a notice and has no other effect.
  */
 export interface MembershipHandler {
@@ -409,12 +409,8 @@ export class GossipMembership {
     }
   }
 
-  #call(handler: () => void): void {
-    try {
-      handler();
-    } catch (error) {
-      this.#report("gossip-handler-threw", error);
-    }
+  #call(handler: () => unknown): void {
+    Promise.try(handler).catch((error: unknown) => this.#report("gossip-handler-threw", error));
   }
 
   #report(what: string, error: unknown): void {

@@ -264,12 +264,16 @@ for (const [title, make] of benches) {
       await expect(bench.settle(first.setTags({}))).rejects.toMatchObject({ code: "stopped" });
     });
 
-    test("a handler that throws is reported and changes nothing", async () => {
+    const fail = () => {
+      throw new Error("my own bug");
+    };
+    test.each([
+      ["throws", fail],
+      ["rejects", async () => fail()],
+    ])("a handler that %s is reported and changes nothing", async (_, join) => {
       const first = await open("a", [], {
         handler: {
-          join: () => {
-            throw new Error("my own bug");
-          },
+          join,
           leave: reported.handler.leave,
         },
       });
