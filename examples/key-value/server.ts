@@ -1,55 +1,46 @@
-// Runs the store on a real node, with a line protocol on standard input and output. Start three
-// members, each with its own NAME and directory:
+// Serves the store over HTTP on loopback. The first members name each other, and a later one joins:
 //
-//   node dist/examples/key-value/server.js n1 127.0.0.1:8401 \
-//     n1=127.0.0.1:8401,n2=127.0.0.1:8402,n3=127.0.0.1:8403 data/n1
+//   node examples/key-value/server.ts --name n1 --address 127.0.0.1:8401 --http 8081 --data data/n1 \
+//     --peer n1=127.0.0.1:8401 --peer n2=127.0.0.1:8402 --peer n3=127.0.0.1:8403
+//   node examples/key-value/server.ts --name n4 --address 127.0.0.1:8404 --http 8084 --data data/n4 \
+//     --join 127.0.0.1:8401
 //
-//   set K V | delete K | get K | dump | leader       answers: ok | VALUE | (none) | error ...
+//   curl localhost:8081 -H 'idempotency-key: 1' --json '{"op":"put","key":"color","value":"blue"}'
+//   curl localhost:8084/color
 
-import { createInterface } from "node:readline";
-import { createNode } from "cairnlog/node";
+import { createServer, type IncomingMessage } from "node:http";
+import { json } from "node:stream/consumers";
+import { parseArgs } from "node:util";
+import { CairnError, createNode } from "cairnlog/node";
 
-import { KeyValueMachine } from "./machine.ts";
-import { Store } from "./store.ts";
+import { type Command, newMachine } from "./store.ts";
 
-const [name = "", address = "", list = "", dataDir = ""] = process.argv.slice(2);
-if (dataDir === "") {
-  console.error("usage: server.js NAME HOST:PORT NAME=HOST:PORT,... DIRECTORY");
-  process.exit(64);
-}
-const peers = Object.fromEntries(list.split(",").map((peer) => peer.split("="))) as Record<
-  string,
-  string
->;
-const node = await createNode({
-  name,
-  address,
-  peers,
-  dataDir,
-  machine: new KeyValueMachine(),
-  electionTimeoutMs: Number(process.env["ELECTION_TIMEOUT_MS"] ?? 1000),
-});
-const store = new Store(node);
-console.log("ready");
+const [text, list] = [
+  { type: "string", default: "" },
+  { type: "string", multiple: true },
+] as const;
+const options = { name: text, address: text, http: text, data: text, peer: list, join: list };
+const { name, address, http, data, peer = [], join } = parseArgs({ options }).values;
+const members = join
+  ? { join }
+  : { peers: Object.fromEntries(peer.map((each) => each.split("="))) };
+const node = await createNode({ name, address, dataDir: data, machine: newMachine(), ...members });
 
-async function answer(line: string): Promise<string> {
-  const [verb, key = "", ...rest] = line.trim().split(" ");
-  if (verb === "set") return store.set(key, rest.join(" ")).then(() => "ok");
-  if (verb === "delete") return store.delete(key).then(() => "ok");
-  if (verb === "get") return (await store.get(key)) ?? "(none)";
-  if (verb === "dump") return store.dump();
-  if (verb === "leader") return node.status().leader ?? "(none)";
-  return "error: expected set K V, delete K, get K, dump or leader";
+async function answer(request: IncomingMessage): Promise<unknown> {
+  const key = decodeURIComponent(request.url?.slice(1) ?? "");
+  if (request.method === "GET") return node.read((store) => store.get(key));
+  const id = request.headers["idempotency-key"]?.toString();
+  return node.submit((await json(request)) as Command, { id });
 }
 
-void node.stopped.then((how) => {
-  if (how.kind === "clean") return;
-  console.error(how.why);
-  process.exit(1);
-});
-// One line at a time, answered in order. The end of the input stops the node.
-for await (const line of createInterface({ input: process.stdin })) {
-  const said = await answer(line).catch((error: unknown) => `error: ${String(error)}`);
-  console.log(said);
-}
-await node.stop();
+const server = createServer(async (request, response) => {
+  try {
+    response.end(`${JSON.stringify(await answer(request))}\n`);
+  } catch (error) {
+    response.writeHead(error instanceof CairnError ? 503 : 400).end(`${error}\n`);
+  }
+}).listen(Number(http), "127.0.0.1", () => console.log(`${name} serves on port ${http}`));
+
+process.once("SIGTERM", () => node.stop());
+await node.whileLeading((_signal, term) => console.log(`${name} leads in term ${term}`));
+server.close();

@@ -5,7 +5,9 @@ import type { NodeId } from "../../src/core/base/ids.ts";
 import {
   assertNotPromise,
   checkStateMachine,
+  restorePiece,
   type StateMachine,
+  takeSnapshot,
 } from "../../src/core/state/state-machine.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
@@ -50,7 +52,11 @@ export class MachineWatch<M extends StateMachine> implements Observer {
         this.calls.applies++;
         assertNotPromise(machine.apply(head, body, place));
       },
-      snapshot: () => machine.snapshot(),
+      snapshot: () => takeSnapshot(machine),
+      restorePiece: (piece) => {
+        this.#hasChanged = true;
+        restorePiece(machine, piece);
+      },
       restore: (snapshot) => {
         this.#hasChanged = true;
         this.calls.restores++;
@@ -69,6 +75,8 @@ export class MachineWatch<M extends StateMachine> implements Observer {
 
   afterTurn({ name }: Computer): void {
     if (!this.#hasChanged || this.#stage === null) return;
+    // A machine that has only some pieces of its snapshot need not hold the invariant.
+    if (this.#stage.nodes.some(({ host }) => host?.progress().isIncomplete)) return;
     this.#hasChanged = false;
     const broken = this.#own.invariant?.(this.#living) ?? null;
     if (broken === null) return;

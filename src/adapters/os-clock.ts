@@ -48,7 +48,7 @@ export class OsClock implements Clock {
   /** The alarm for which the timer was set. */
   #timerAt: Instant = NEVER;
   #immediate: NodeJS.Immediate | null = null;
-  #beforeRing: (() => void) | null = null;
+  readonly #beforeRing: (() => void)[] = [];
   /** What the node gets now is handled by this turn, and needs no other one. */
   #isTurnBeginning = false;
   #closed = false;
@@ -85,9 +85,9 @@ export class OsClock implements Clock {
     queueMicrotask(() => this.#ringAtOnce());
   }
 
-  /** As `wakeSoon`, and runs `run` once before the node's turn. It replaces an earlier `run`. */
+  /** As `wakeSoon`, and runs `run` once before the node's turn. */
   beforeTurn(run: () => void): void {
-    this.#beforeRing = run;
+    this.#beforeRing.push(run);
     if (this.#closed) this.#runBeforeRing();
     else this.wakeSoon();
   }
@@ -182,16 +182,14 @@ export class OsClock implements Clock {
   }
 
   #runBeforeRing(): void {
-    const run = this.#beforeRing;
-    this.#beforeRing = null;
-    run?.();
+    // A task may fail a request, whose caller then sends the next one.
+    while (this.#beforeRing.length > 0) this.#beforeRing.shift()?.();
   }
 
   /** Updates #underLoad and starts to count anew. */
   #beginTurn(): void {
     this.#isTurnBeginning = true;
-    // It may fail a request, whose caller then sends the next one.
-    while (this.#beforeRing !== null) this.#runBeforeRing();
+    this.#runBeforeRing();
     this.#isTurnBeginning = false;
     if (this.#askers > LONE_MAX) this.#underLoad = RINGS_UNDER_LOAD;
     else if (this.#underLoad > 0) this.#underLoad--;

@@ -228,7 +228,7 @@ function isCodec(codec: AsyncCodec<unknown> | null): boolean {
 }
 
 /** Wraps bytes in a Buffer without a copy, because the clients of schema registries require one. */
-function asBuffer(bytes: Uint8Array): Buffer {
+export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 

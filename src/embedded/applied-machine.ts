@@ -6,9 +6,12 @@ import { DEFAULT_PARTITION } from "../core/base/ids.ts";
 import { type EntryHead, partitionOf } from "../core/entries/entry.ts";
 import {
   assertNotPromise,
-  checkBytes,
   checkStateMachine,
+  readPieces,
+  restorePiece,
+  type SnapshotPieces,
   type StateMachine,
+  takeSnapshot,
 } from "../core/state/state-machine.ts";
 import type { Place } from "../core/state/topic-state.ts";
 
@@ -35,11 +38,17 @@ export class AppliedMachine implements StateMachine {
     if (partitionOf(head) === DEFAULT_PARTITION) this.#endOffset = head.offset + head.count;
   }
 
-  /** The offset, big-endian, and then the machine's own snapshot. */
-  snapshot(): Uint8Array {
+  /** The offset, big-endian, precedes the machine's own bytes, or its first piece. */
+  snapshot(): Uint8Array | SnapshotPieces {
     const offset = new Uint8Array(OFFSET_BYTES);
     putU64(viewOf(offset), 0, this.#endOffset);
-    return concat([offset, checkBytes(this.#machine.snapshot())]);
+    const own = takeSnapshot(this.#machine);
+    if (own instanceof Uint8Array) return concat([offset, own]);
+    return () => readPieces(own).map((piece, nth) => (nth === 0 ? concat([offset, piece]) : piece));
+  }
+
+  restorePiece(piece: FrozenBytes): void {
+    restorePiece(this.#machine, piece);
   }
 
   restore(snapshot: FrozenBytes): void {

@@ -11,7 +11,7 @@ import {
 import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
-import type { StateMachine } from "../../../src/core/state/state-machine.ts";
+import type { SnapshotPieces, StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { type CheckFinding, firstOf, violated } from "../violation.ts";
@@ -24,23 +24,37 @@ class CountingMachine implements StateMachine {
   /** What was wrong with a call; null if nothing was. */
   fault: string | null = null;
   isUnchecked = false;
+  #missingPieces = 0;
 
   apply({ index, offset, count, bodyCrc }: EntryHead, body: FrozenBytes): void {
     if (offset !== this.endOffset)
       this.fault ??= `after offset ${this.endOffset} it gets entry ${index} at offset ${offset}`;
+    if (this.#missingPieces > 0) this.fault ??= `it gets entry ${index} before all its pieces`;
     if (crc32c(body) !== bodyCrc) this.fault ??= `it gets entry ${index} with other bytes`;
     this.endOffset = offset + count;
     this.isUnchecked = true;
   }
 
-  snapshot(): Uint8Array {
-    const bytes = new Uint8Array(STATE_BYTES);
-    writeU64(bytes, 0, this.endOffset);
-    return bytes;
+  /** At an odd offset, the snapshot has pieces. Each has the offset, and how many pieces follow it. */
+  snapshot(): Uint8Array | SnapshotPieces {
+    if (this.#missingPieces > 0) this.fault ??= "it is saved before it has all its pieces";
+    const state = new Uint8Array(STATE_BYTES);
+    writeU64(state, 0, this.endOffset);
+    if (this.endOffset % 2 === 0) return state;
+    const pieces = [2, 1, 0].map((left) => Uint8Array.of(...state, left));
+    return () => pieces;
+  }
+
+  restorePiece(piece: FrozenBytes): void {
+    const isOwn = getU64(viewOf(piece), 0) === this.endOffset;
+    if (!isOwn || piece[STATE_BYTES] !== --this.#missingPieces)
+      this.fault ??= `at offset ${this.endOffset} it gets a wrong piece`;
+    this.isUnchecked = true;
   }
 
   restore(snapshot: FrozenBytes): void {
-    const isWhole = snapshot.length === STATE_BYTES;
+    this.#missingPieces = snapshot[STATE_BYTES] ?? 0;
+    const isWhole = snapshot.length === STATE_BYTES + Math.sign(this.#missingPieces);
     const endOffset = isWhole ? getU64(viewOf(snapshot), 0) : -1;
     if (endOffset < this.endOffset)
       this.fault ??= `after offset ${this.endOffset} it is restored to offset ${endOffset}`;

@@ -101,7 +101,7 @@ export class ApplierRun {
 
   #save(): void {
     if (this.#thrown !== null) return;
-    const saved = this.#applier.save();
+    const saved = this.#applier.save()?.bytes ?? null;
     demand((saved === null) === (this.#thrown !== null), "only a sound machine is saved");
     if (saved !== null) this.#checkpoint = { index: this.#applier.appliedIndex, saved };
   }
@@ -112,7 +112,7 @@ export class ApplierRun {
     if (this.#thrown !== null || index <= applier.appliedIndex) return;
     const snapshot = () => bytesOf(this.#counts[index] as number);
     const leader = new Applier({ snapshot } as StateMachine, () => undefined);
-    const saved = this.#prng.chance(1, 6) ? NO_MACHINE : (leader.save() as FrozenBytes);
+    const saved = this.#prng.chance(1, 6) ? NO_MACHINE : (leader.save()?.bytes as FrozenBytes);
     this.#checkpoint = { index, saved };
     demandSame("whether it is restored", applier.maybeRestore(index, saved), saved !== NO_MACHINE);
     if (saved === NO_MACHINE) {

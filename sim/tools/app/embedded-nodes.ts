@@ -13,6 +13,7 @@ import type { ProcessLine } from "../../programs/sim-channel.ts";
 import type { Until } from "../../scripts/waits.ts";
 import type { World } from "../../world.ts";
 import type { AppMachines } from "./app-machines.ts";
+import { simulatedOwnNode } from "./own-node.ts";
 import type { AppProcess } from "./process.ts";
 
 export interface EmbeddingPorts {
@@ -117,13 +118,13 @@ export class EmbeddedNodes {
     let end: Embedding["end"] = () => undefined;
     const node = new EmbeddedNode({
       host: { status: () => host.status(), stop: () => this.#stop(service, host) },
+      own: simulatedOwnNode(host, service, process, loop),
       client: connect({}, this.#lineOf(service, process)),
       machine: own?.machine,
       applied: own?.applied ?? null,
       stopped: new Promise((resolve) => {
         end = resolve;
       }),
-      catchUp: () => catchUp(service, process),
       closeServers: async () => undefined,
       release: async () => undefined,
     });
@@ -168,17 +169,4 @@ export class EmbeddedNodes {
       receive: (task) => service.run(() => process.receive(task)),
     };
   }
-}
-
-/** False if the node ends first. A process that has died hears nothing. */
-function catchUp(service: NodeService, process: AppProcess): Promise<boolean> {
-  if (!service.isUp) return Promise.resolve(false);
-  return new Promise((resolve) => {
-    const settle = (hasCaughtUp = false): void => {
-      service.whenEnded.delete(settle);
-      process.run(() => resolve(hasCaughtUp));
-    };
-    service.whenEnded.add(settle);
-    void service.call((log) => log.catchUp()).then(settle);
-  });
 }

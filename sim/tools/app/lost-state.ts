@@ -2,10 +2,11 @@
 // it. So a new machine gets the run's records again, and its fields are compared with those of a
 // machine that was restored from it. The program reads neither, so a cache that reads fill stays empty.
 
-import { freeze } from "../../../src/core/base/encoding/bytes.ts";
-import type { StateMachine } from "../../../src/core/state/state-machine.ts";
+import { type StateMachine, takeSnapshot } from "../../../src/core/state/state-machine.ts";
+import { CommandMachine } from "../../../src/embedded/commands/command-machine.ts";
 import { type AppliedStep, type MachineClock, STEP_MS, sampleOf } from "./machine-clock.ts";
 import { fieldsOf, type MachineField } from "./machine-fields.ts";
+import { copyPieces, joinPieces, restorePieces } from "./machine-snapshots.ts";
 
 export interface LossParts {
   make(): StateMachine;
@@ -39,7 +40,7 @@ export function findLostState(parts: LossParts): string | null {
 
 function replay({ make, clock, log, caches }: LossParts): string | null {
   const [machine, later] = [make(), clock.run(make, STEP_MS)];
-  const empty = fieldsOf(machine);
+  const empty = ownFields(machine);
   const isCache = (path: string): boolean =>
     caches.some((name) => path === name || path.startsWith(`${name}.`));
   let bytes = 0;
@@ -48,24 +49,30 @@ function replay({ make, clock, log, caches }: LossParts): string | null {
     clock.run(() => later.apply(...args), STEP_MS);
     const isRare = Number.isInteger(Math.log2(nth + 1)) || nth === log.length - 1;
     if (bytes > DENSE_BYTES_MAX && !isRare) continue;
-    const snapshot = freeze(new Uint8Array(machine.snapshot()));
+    const pieces = copyPieces(takeSnapshot(machine));
+    const snapshot = joinPieces(machine instanceof CommandMachine ? pieces.slice(1) : pieces);
     bytes += Math.max(snapshot.length, ENTRY_BYTES_MIN);
     const copy = make();
-    copy.restore(snapshot);
+    restorePieces(copy, pieces);
     // `snapshot` may change a machine, as when it keeps its result.
     for (const each of [copy, later]) each.snapshot();
-    const copied = fieldsOf(copy);
+    const copied = ownFields(copy);
     let laterFields: ReadonlyMap<string, MachineField> | undefined;
-    for (const [path, kept] of fieldsOf(machine)) {
+    for (const [path, kept] of ownFields(machine)) {
       const restored = copied.get(path);
       if (isCache(path) || [restored?.text, empty.get(path)?.text].includes(kept.text)) continue;
       // What the records do not determine is a measurement, such as the time of the last call.
-      laterFields ??= fieldsOf(later);
+      laterFields ??= ownFields(later);
       if (laterFields.get(path)?.text !== kept.text) continue;
       return describe({ path, records, kept, restored, snapshot });
     }
   }
   return null;
+}
+
+/** The fields that the user has written. */
+function ownFields(machine: StateMachine): Map<string, MachineField> {
+  return fieldsOf(machine instanceof CommandMachine ? machine.state : machine);
 }
 
 function describe({ path, records, kept, restored, snapshot }: Loss): string {

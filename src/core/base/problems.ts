@@ -44,6 +44,10 @@ const CONDITIONS = {
     "entries wait, and its commit index stands still",
     "check the disks, and the MTU between the members",
   ),
+  "not-a-member": fault(
+    "it runs, but was removed from the cluster or has not been added",
+    "stop and disable its agent, or add it with `cairn admin add`",
+  ),
   "memory-low": fault("it uses nearly all its memory", "give it more, or lower its limits"),
   restarting: fault(
     "it has crashed or was killed three times within an hour",
@@ -76,10 +80,6 @@ export const AGENT_PROBLEMS = {
   "member-runs-twice": fault(
     "two processes run on copies of its data directory",
     "stop the clone and leave the original running; start the clone only with its own name and an empty directory",
-  ),
-  "not-a-member": fault(
-    "it runs, but was removed from the cluster or has not been added",
-    "stop and disable its agent, or add it with `cairn admin add`",
   ),
   "rules-differ": fault(
     "members have different access rules",

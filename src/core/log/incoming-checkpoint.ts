@@ -234,7 +234,7 @@ export class IncomingCheckpoint {
   *#verify(wanted: CheckpointHeader): Flow<void> {
     const file = incomingFile(wanted.at.index);
     yield* perform({ kind: "sync", file });
-    const checkpoint = yield* readCheckpoint(file, this.#parts.options.sizes);
+    const checkpoint = yield* readCheckpoint(file, this.#parts.options);
     if (this.#wanted !== wanted || this.#isClaimed) return;
     this.#isAskedForAll = false;
     if (checkpoint === null) {

@@ -64,7 +64,10 @@ export function buildParts(log: Sees<"lifecycle" | "pace">, directory: OpenDirec
   const damage = new DamageHandler({ ...context, catalogue });
   const reader: LogReader = new LogReader({ ...context, archive, damage });
   const scrub = new Scrub({ ...context, archive, damage });
-  const headroom = new Headroom({ ...context, archive }, newestState?.length ?? 0);
+  const headroom = new Headroom(
+    { ...context, archive },
+    directory.checkpoints.newest?.stateBytes ?? 0,
+  );
   const incoming = new IncomingCheckpoint(context, directory.resumable);
   const refill = new Refill(context, { archiveEnd: archive.manifest.end, trimmed });
   const maintenance: Maintenance = new Maintenance(

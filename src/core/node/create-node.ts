@@ -25,6 +25,7 @@ import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
 import type { OffloadStatus } from "./offload/status.ts";
 import type { NodeHost, NodePorts } from "./ports.ts";
+import type { NodeProgress } from "./progress.ts";
 import type { HostFinding, NodeEvent, NodeOptions, NodeOutput } from "./protocol.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
@@ -44,6 +45,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
   readonly #ports: NodePorts;
   readonly #node: Node;
   readonly #mailbox: Mailbox;
+  readonly #watchers: (() => void)[] = [];
   /** Odd: the node numbers links that it dials with even numbers. */
   #nextAccepted = 1;
   #running = true;
@@ -105,6 +107,14 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     const ofProcess = this.#ports.conditions?.();
     if (ofProcess?.length) status.conditions = [...status.conditions, ...ofProcess];
     return status;
+  }
+
+  progress(): NodeProgress {
+    return this.#node.progress();
+  }
+
+  watch(listener: () => void): void {
+    this.#watchers.push(listener);
   }
 
   raft(): RaftStatus | null {
@@ -273,6 +283,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     }
     if (output !== null) this.#perform(output);
     if (!this.#running) return;
+    for (const watcher of this.#watchers) watcher();
     if (this.#mailbox.size > 0) {
       this.#ports.clock.wakeSoon();
       return;

@@ -27,6 +27,7 @@ import type { Surroundings } from "./live.ts";
 import type { MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import type { OffloadStatus } from "./offload/status.ts";
+import type { NodeProgress } from "./progress.ts";
 import type { HostFinding, NodeEvent, NodeOutput, Stopped } from "./protocol.ts";
 import type { TopicMetrics } from "./topic-metrics.ts";
 
@@ -70,6 +71,9 @@ export interface NodeHost {
   /** Begins a clean stop; `stopped` is called at its end. */
   stop(): void;
   status(): NodeStatus;
+  progress(): NodeProgress;
+  /** Calls `listener` after each turn from now on. */
+  watch(listener: () => void): void;
   /** A partition as far as this node knows it to be committed. */
   partition(place: TopicPlace): FoundPartition | Fault;
   /** The last batches of a producer in a partition, committed or not. */

@@ -60,6 +60,7 @@ const VERSION_WITH_TOPICS = 3;
  * membership, machine, fence and cursors, and the number of cursors.
  */
 const HEAD_BYTES = 36;
+export const MACHINE_LENGTH_AT = 20;
 /**
  * Then the length of the topics as u32, the first entry with a record of a topic as u64, and the
  * length of the groups as u32.
@@ -142,7 +143,7 @@ function* encodeCore(state: Core): Steps<Uint8Array[]> {
   writeU32(head, 4, producers.length);
   writeU64(head, 8, startOffset);
   writeU32(head, 16, membership.length);
-  writeU32(head, 20, machine.length);
+  writeU32(head, MACHINE_LENGTH_AT, machine.length);
   writeU32(head, 24, fence.length);
   writeU32(head, 28, cursors.length);
   writeU32(head, 32, state.cursors.length);
@@ -239,7 +240,7 @@ function decodeCore(bytes: FrozenBytes): Core | null {
   const hasTopics = headBytes === TOPICS_HEAD_BYTES;
   const groupsAt = topicsAt + (hasTopics ? view.getUint32(36) : 0);
   const producersAt = groupsAt + (hasTopics ? view.getUint32(48) : 0);
-  const machineAt = bytes.length - view.getUint32(20);
+  const machineAt = bytes.length - view.getUint32(MACHINE_LENGTH_AT);
   if (producersAt > machineAt || !isCount(startOffset)) return null;
   const membership = decodeMembership(bytes.subarray(headBytes, fenceAt));
   const fence = decodeUtf8(bytes.subarray(fenceAt, cursorsAt));

@@ -72,6 +72,18 @@ export function splitSections(bytes: FrozenBytes): SplitCheckpoint {
   return { featureLevel, sections, core: bytes.subarray(at) as FrozenBytes };
 }
 
+/** Where the core begins. A position beyond `begin`, if those first bytes of a checkpoint do not tell. */
+export function findCore(begin: Uint8Array): number {
+  if (begin.length < HEAD_BYTES) return HEAD_BYTES;
+  if (readU32(begin, 0) !== VERSION) return 0;
+  let at = HEAD_BYTES;
+  for (let left = readU32(begin, 8); left > 0; left--) {
+    if (at + SECTION_HEAD_BYTES > begin.length) return at + SECTION_HEAD_BYTES;
+    at += SECTION_HEAD_BYTES + readU32(begin, at + 4);
+  }
+  return at;
+}
+
 function words(...values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(4 * values.length);
   for (const [nth, value] of values.entries()) writeU32(bytes, 4 * nth, value);

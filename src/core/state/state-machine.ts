@@ -25,11 +25,20 @@ export interface StateMachine {
    * `place`, which only a machine with `topics` is given.
    */
   apply(head: EntryHead, body: FrozenBytes, place?: Place): void;
-  /** The whole state. The machine must not change the bytes afterwards. */
-  snapshot(): Uint8Array;
-  /** Replaces the state by one that `snapshot` returned. */
+  /** The whole state, as bytes or in pieces. The machine must not change the bytes afterwards. */
+  snapshot(): Uint8Array | SnapshotPieces;
+  /** Replaces the state by the bytes that `snapshot` returned, or by the first of its pieces. */
   restore(snapshot: FrozenBytes): void;
+  /** Adds each later piece to the state, in order. A machine whose snapshot has pieces needs it. */
+  restorePiece?(piece: FrozenBytes): void;
 }
+
+/**
+ * A frozen view of a large state: a function that yields at least one piece. The node reads it while
+ * the machine applies further entries, and may call it again. Each call must yield the state as it was
+ * when `snapshot` returned.
+ */
+export type SnapshotPieces = () => Iterable<Uint8Array>;
 
 /** Throws when `machine` lacks a method. */
 export function checkStateMachine(machine: StateMachine): void {
@@ -50,8 +59,35 @@ export function assertNotPromise(result: unknown): void {
   throw new Error("it returned a promise, and must have done its work when it returns");
 }
 
-/** Throws when `snapshot` returned anything but bytes. */
-export function checkBytes(snapshot: unknown): Uint8Array {
+/** Calls `snapshot`, and throws if its result could not be restored. */
+export function takeSnapshot(
+  machine: Pick<StateMachine, "snapshot" | "restorePiece">,
+): Uint8Array | SnapshotPieces {
+  const snapshot: unknown = machine.snapshot();
   if (snapshot instanceof Uint8Array) return snapshot;
-  throw new Error("it returned no Uint8Array");
+  if (typeof snapshot !== "function")
+    throw new Error("it returned no Uint8Array, and no function that yields the pieces");
+  if (machine.restorePiece !== undefined) return snapshot as SnapshotPieces;
+  throw new Error("it returned pieces, but the machine has no method restorePiece");
+}
+
+/** Yields the pieces of a snapshot, of which bytes are the only one. Throws unless there is a first. */
+export function* readPieces(snapshot: Uint8Array | SnapshotPieces): Generator<Uint8Array> {
+  let isEmpty = true;
+  for (const piece of snapshot instanceof Uint8Array ? [snapshot] : snapshot()) {
+    if (!(piece instanceof Uint8Array)) throw new Error("one of its pieces is no Uint8Array");
+    isEmpty = false;
+    yield piece;
+  }
+  if (isEmpty) throw new Error("it yielded no piece, and `restore` needs the first");
+}
+
+/** Gives the machine a piece after the first. */
+export function restorePiece(
+  machine: Pick<StateMachine, "restorePiece">,
+  piece: FrozenBytes,
+): void {
+  if (machine.restorePiece === undefined)
+    throw new Error("its snapshot has pieces, but the machine has no method restorePiece");
+  assertNotPromise(machine.restorePiece(piece));
 }

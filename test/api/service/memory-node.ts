@@ -265,6 +265,12 @@ export class MemoryNode implements NodeHost {
 
   checkTurn(): void {}
 
+  progress(): never {
+    throw new Error("no program embeds this node");
+  }
+
+  watch(): void {}
+
   latestState(): null {
     return null;
   }

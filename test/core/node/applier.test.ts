@@ -39,7 +39,7 @@ test("a machine that a snapshot replaces during a read gets no entry of that rea
 });
 
 test("a checkpoint is refused if a topic that its machine has not read has records", () => {
-  const saved = withMachine({ topics: ["old"] }).applier.save() as never;
+  const saved = withMachine({ topics: ["old"] }).applier.save()?.bytes as never;
   const opened = { checkpoint: { at: { index: 9 } }, base: { index: 5 } } as never;
   const begin = (topics: string[]) => {
     const { applier } = withMachine({ topics });
@@ -85,7 +85,9 @@ describe("a machine with topics", () => {
     (transaction) => {
       const [first, second] = [start(), start()];
       first.apply(open);
-      expect(second.applier.maybeRestore(open.index, first.applier.save() as never)).toBe(true);
+      expect(second.applier.maybeRestore(open.index, first.applier.save()?.bytes as never)).toBe(
+        true,
+      );
       for (const { apply, got, failures } of [first, second]) {
         apply({ ...open, index: 2 as LogIndex, transaction });
         expect([got, failures]).toEqual([
@@ -130,7 +132,9 @@ describe("a machine that", () => {
     const snapshot = (() => "text") as unknown as StateMachine["snapshot"];
     const { applier, failures } = withMachine({ snapshot });
     expect(applier.save()).toBeNull();
-    expect(failures).toEqual(["snapshot: it returned no Uint8Array"]);
+    expect(failures).toEqual([
+      "snapshot: it returned no Uint8Array, and no function that yields the pieces",
+    ]);
   });
 
   test("cannot read its checkpoint fails, and is not treated as one without a checkpoint", () => {

@@ -110,7 +110,7 @@ test("a state machine does not pass a full disk, which needs a checkpoint to fre
   checkpoints.take();
   expect(checkpoints.index).toBe(3740);
 
-  checkpoints.restored(3740 as LogIndex);
+  checkpoints.restored(3740 as LogIndex, 0);
   log.room = "plenty";
   expect(checkpoints.applyUpTo()).toBe(3750);
 });

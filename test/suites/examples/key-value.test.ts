@@ -1,43 +1,40 @@
-// The key-value example: three real processes that lose their leader, and the same store in the
-// simulator.
+// The key-value example as real processes, and in the simulator.
 
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
+import { checkLinearizable } from "../../../sim/sim.ts";
 import { cases } from "../../effort.ts";
 import { Running, repository, useFolder } from "../e2e/program.ts";
-import { KeyValueCluster } from "./key-value-process.ts";
+import type { ExampleProcess } from "./example-process.ts";
+import { KEYS, recordKeyCalls, startStores } from "./key-value-history.ts";
 
-describe("three key-value processes", () => {
-  let cluster: KeyValueCluster;
+describe("real processes", () => {
+  test("are linearizable through kills and an added member", { timeout: 300_000 }, async () => {
+    const calls = await recordKeyCalls();
+    expect(calls.length).toBeGreaterThan(2000);
+    expect(calls.some(({ input, result }) => input.op === "swap" && result === "ok")).toBe(true);
+    expect(checkLinearizable(KEYS, calls)).toMatchObject({ verdict: "pass" });
+  });
 
-  beforeAll(async () => {
-    cluster = await KeyValueCluster.start(["n1", "n2", "n3"]);
-  }, 30_000);
+  test("pass a lock on when its lease ends, with a higher token", async () => {
+    const [one, other] = (await startStores()) as [ExampleProcess, ExampleProcess];
+    const [first, second] = await Promise.all(
+      [1, 2].map(() => one.ask("", { op: "grant", ttlMs: 600_000 })),
+    );
+    const token = await one.ask("", { op: "lock", key: "job", lease: first });
+    expect(await other.ask("", { op: "lock", key: "job", lease: second })).toBeNull();
+    await one.ask("", { op: "revoke", lease: first });
+    expect(await other.ask("", { op: "lock", key: "job", lease: second })).toBeGreaterThan(token);
 
-  afterAll(() => cluster.remove());
-
-  test("see each other's writes, outlive a kill of the leader, and end up equal", async () => {
-    const [n1, n2, n3] = cluster.members;
-    expect(await n1?.ask("set color blue and green")).toBe("ok");
-    expect(await n2?.ask("get color")).toBe("blue and green");
-    expect(await n3?.ask("set gone soon")).toBe("ok");
-    expect(await n1?.ask("delete gone")).toBe("ok");
-    expect(await n2?.ask("get gone")).toBe("(none)");
-
-    const lost = await cluster.leader();
-    const [first, second] = cluster.members.filter((member) => member !== lost);
-    await lost.kill();
-    expect(await first?.ask("set color red")).toBe("ok");
-    expect(await second?.ask("get color")).toBe("red");
-
-    await lost.start();
-    expect(await lost.ask("get color")).toBe("red");
-    expect(await lost.ask("set last word")).toBe("ok");
-    const dumps = await Promise.all(cluster.members.map((member) => member.ask("dump")));
-    expect(dumps).toEqual(Array(3).fill('[["color","red"],["last","word"]]'));
-    expect(await Promise.all(cluster.members.map((member) => member.end()))).toEqual([0, 0, 0]);
-  }, 45_000);
+    const short = await one.ask("", { op: "grant", ttlMs: 300 });
+    // On a busy machine the lease may end before this.
+    await one.ask("", { op: "put", key: "alive", value: "yes", lease: short }).catch(() => null);
+    await expect.poll(() => other.ask("alive")).toBeNull();
+    await expect(one.ask("", { op: "renew", lease: short })).rejects.toThrow(/400 .* has ended/);
+    await expect(one.ask("", { op: "drop" })).rejects.toThrow("400 Rejection");
+    expect(await one.kill("SIGTERM")).toBe(0);
+  });
 });
 
 describe("the store in the simulator", () => {
@@ -47,18 +44,20 @@ describe("the store in the simulator", () => {
   const runProperty = (from: string) =>
     new Running(process.execPath, [join(from, "property.js"), `${cases(8)}`, "1"], {}).ended;
 
-  test("has no stale read under partitions and crashes", { timeout: cases(120_000) }, async () => {
-    const passed = { code: 0, stdout: `no read was stale in ${cases(8)} plans\n`, stderr: "" };
-    expect(await runProperty(built)).toMatchObject(passed);
+  test("is linearizable under partitions and crashes", { timeout: cases(120_000) }, async () => {
+    const stdout = `all calls were linearizable in ${cases(8)} plans\n`;
+    expect(await runProperty(built)).toMatchObject({ code: 0, stdout, stderr: "" });
   });
 
-  test("has one without linearizable()", { timeout: cases(120_000) }, async () => {
+  test("is not if it reads its own machine at once", { timeout: cases(120_000) }, async () => {
     cpSync(built, folder, { recursive: true });
-    const store = readFileSync(join(built, "store.js"), "utf8");
-    writeFileSync(join(folder, "store.js"), store.replace("await this.#node.linearizable();", ""));
+    const program = readFileSync(join(built, "property.js"), "utf8");
+    const read = 'node.read((store) => store.get("key"))';
+    expect(program).toContain(read);
+    const stale = 'Promise.resolve(node.machine.state.get("key"))';
+    writeFileSync(join(folder, "property.js"), program.replace(read, stale));
     const { code, stderr } = await runProperty(folder);
-    expect(stderr).toMatch(/stale read: n\d gave \d after \d was acknowledged/);
-    expect(stderr).toMatch(/To replay it: .*"faults":\[\{"kind"/);
+    expect(stderr).toContain("The history is not linearizable");
     expect(code).toBe(1);
   });
 });

@@ -27,3 +27,9 @@ export function findMirrorSeed(seed: string): [string, MirrorScene] | null {
   const scene = SCENE_NAMES.find((each) => name === `mirror-${each}`);
   return scene === undefined ? null : [nth, scene];
 }
+
+/** For a seed such as `library#2`: the seed of the embedded library's simulation. */
+export function findLibrarySeed(seed: string): string | null {
+  const [name, nth = "1"] = seed.split("#");
+  return name === "library" ? nth : null;
+}

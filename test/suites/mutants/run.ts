@@ -9,7 +9,7 @@ import { EXIT_CODES, EXIT_USAGE } from "../../../sim/run.ts";
 import { type Build, buildBroken } from "./build.ts";
 import { MUTANTS, SEEDS_MAX, seedsFor } from "./catalogue.ts";
 import { isStale, type Mutant } from "./mutant.ts";
-import { findMirrorSeed, planFor } from "./plans.ts";
+import { findLibrarySeed, findMirrorSeed, planFor } from "./plans.ts";
 import type { Kill } from "./seed-runner.ts";
 import { SeedRunnerProcess } from "./seed-runner-process.ts";
 
@@ -57,6 +57,7 @@ async function hunt(
   }
   const mirrorSeed = findMirrorSeed(kill.seed);
   if (mirrorSeed !== null) await tellMirrorSeed(broken, mirrorSeed, print);
+  else if (findLibrarySeed(kill.seed) !== null) for (const fact of kill.facts) print(fact);
   else await runBroken(broken, { ...runOf(kill.seed), mutant: mutant.name }, options, print);
   print(`KILLED ${mutant.name} by seed ${kill.seed}, ${kill.property}, in ${seconds} s`);
   return EXIT_CODES[kill.verdict];

@@ -34,18 +34,22 @@ switchOn([]);
 const { runPlanAsync } = await import("../../../sim/run-async.ts");
 const { drawMirrorPlan } = await import("../../../sim/mirror/mirror-plan.ts");
 const { runMirrorPlan } = await import("../../../sim/mirror/mirror-run.ts");
-const { findMirrorSeed, planFor } = await import("./plans.ts");
+const { runLibrarySeed } = await import("../../../sim/library/library-run.ts");
+const { findLibrarySeed, findMirrorSeed, planFor } = await import("./plans.ts");
 const { watchForHangs } = await import("../../../sim/explain/hang-watch.ts");
 
 // The parent takes the end of this process for a failure of its seed.
 watchForHangs(() => [], 2);
 
+function run(seed: string, profile: FaultProfile) {
+  const [mirrorSeed, librarySeed] = [findMirrorSeed(seed), findLibrarySeed(seed)];
+  if (mirrorSeed !== null) return runMirrorPlan(drawMirrorPlan(...mirrorSeed));
+  return librarySeed === null ? runPlanAsync(planFor(seed, profile)) : runLibrarySeed(librarySeed);
+}
+
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);
-  const mirrorSeed = findMirrorSeed(seed);
-  const { verdict, violation } = await (mirrorSeed === null
-    ? runPlanAsync(planFor(seed, profile))
-    : runMirrorPlan(drawMirrorPlan(...mirrorSeed)));
+  const { verdict, violation } = await run(seed, profile);
   process.send?.({ kill: violation && { ...violation, seed, verdict } } satisfies Reply);
 });
 process.on("disconnect", () => process.exit());

@@ -150,7 +150,7 @@ export class Merger implements MergeView {
     const at = checkpoints.newestIndex;
     if (at === NO_INDEX || this.#starts?.at === at) return this.#starts;
     try {
-      const checkpoint = yield* readCheckpoint(checkpointFile(at), options.sizes);
+      const checkpoint = yield* readCheckpoint(checkpointFile(at), options);
       if (checkpoint === null) return null;
       this.#starts = { at, startOf: options.startsIn?.(checkpoint.state) ?? FROM_ZERO };
       return this.#starts;

@@ -30,6 +30,31 @@ export interface Checkpoint {
   readonly state: FrozenBytes;
 }
 
+/**
+ * The end of a state that is too large to have in memory. Each item is the bytes of one write, and null
+ * gives up the checkpoint. The log calls it again if it has to repeat the checkpoint.
+ */
+export type CheckpointTail = () => Iterable<readonly Uint8Array[] | null>;
+
+/** A checkpoint to write. With a tail, `state` has only the head. */
+export interface NewCheckpoint extends Checkpoint {
+  readonly tail?: CheckpointTail | undefined;
+}
+
+/** A checkpoint that was verified whole. `state` lacks the tail, which the host can read in parts. */
+export interface LoadedCheckpoint extends Checkpoint, CheckpointHeader {}
+
+/** What the log must know of the host's states to keep their tails out of memory. */
+export interface CheckpointTails {
+  /**
+   * Where the tail begins; `stateBytes` or more without one. If the first bytes `begin` do not tell, it
+   * returns how many it needs. They are not verified yet.
+   */
+  find(begin: Uint8Array, stateBytes: number): number;
+  /** Changes a head so that it is valid with that many more bytes of tail. The number may be negative. */
+  count(head: Uint8Array, tailBytes: number): void;
+}
+
 /** The parts of the file, in order; the state is not copied. */
 export function encodeCheckpoint({ at, state }: Checkpoint): Uint8Array[] {
   const header = encodeCheckpointHeader({

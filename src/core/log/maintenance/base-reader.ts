@@ -1,7 +1,6 @@
 // Reads the checkpoint with which a snapshot or a backup begins. That is the one at the start of the
 // log, or the newest one if an archive precedes the log.
 
-import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { FROM_ZERO } from "../archive/summary.ts";
@@ -39,9 +38,10 @@ export class BaseReader {
     });
   }
 
-  /** A part of the checkpoint that `readBase` has named. */
+  /** A part of the checkpoint that `readBase` has named, or that the host has loaded. */
   readBasePart({ readId, index, position, length }: BasePartRequest): void {
     const flow = function* (this: BaseReader): Flow<void> {
+      while (this.#bounds.isInstalling) yield this.installed;
       const bytes = yield* readState(checkpointFile(index), position, length);
       this.#parts.reports.next.bases.push({ kind: "part", readId, position, bytes });
     };
@@ -55,14 +55,14 @@ export class BaseReader {
     const { archive, checkpoints, options, reports } = this.#parts;
     if (this.#bounds.isInstalling || !archive.precedesLog) return false;
     const file = checkpointFile(checkpoints.newestIndex);
-    const checkpoint = yield* readCheckpoint(file, options.sizes);
+    const checkpoint = yield* readCheckpoint(file, options);
     if (checkpoint === null) {
       this.#writer.isWanted = true;
       throw new DiskError(unreadable(file));
     }
-    const { at, state } = checkpoint;
+    const { state, ...base } = checkpoint;
+    const { at } = base;
     if (archive.summary.asOf > this.#writer.newestIndex) this.#writer.isWanted = true;
-    const base = { at, stateBytes: state.length, stateCrc: crc32c(state) };
     const earlier: CheckpointHeader[] = [];
     // After the first checkpoint in the log, the entries give every state.
     const first = checkpoints.list().find((index) => index >= this.#bounds.start.index) ?? at.index;

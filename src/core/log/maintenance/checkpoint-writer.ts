@@ -8,20 +8,20 @@ import { bytesOf } from "../archive/archive.ts";
 import type { Bounds } from "../bounds.ts";
 import { isFull } from "../disk-space.ts";
 import { type Flow, type FlowOperation, perform } from "../flow.ts";
-import { type Checkpoint, encodeCheckpoint } from "../format/checkpoint.ts";
+import type { NewCheckpoint } from "../format/checkpoint.ts";
 import { checkpointFile } from "../format/file-names.ts";
-import { replaceFile } from "../replace-file.ts";
 import { isBeyond, knownTrim, mayDrop, type Trimmed, trimmedIn } from "../retention/trimmed.ts";
 import { removeIndex } from "../segment-files.ts";
 
 import type { MaintenanceParts } from "./parts.ts";
+import { storeCheckpoint } from "./store-checkpoint.ts";
 import { later, type Trims } from "./trims.ts";
 
 export class CheckpointWriter {
   /** Index of the newest requested checkpoint, durable or not. */
   newestIndex: LogIndex;
   /** The checkpoint that is to be written next. */
-  waiting: Checkpoint | null = null;
+  waiting: NewCheckpoint | null = null;
   /** The newest checkpoint is corrupt, or too old for a snapshot. */
   isWanted = false;
   /** The archive waits for a checkpoint that covers the trim at this index. */
@@ -43,15 +43,20 @@ export class CheckpointWriter {
   }
 
   /** Only the newest checkpoint matters, so at most one waits while another is being written. */
-  request(checkpoint: Checkpoint): void {
+  request(checkpoint: NewCheckpoint): void {
     const { index } = checkpoint.at;
     assert(index >= this.newestIndex, "checkpoint went back", index, this.newestIndex);
     this.newestIndex = index;
     this.waiting = checkpoint;
-    this.#stateBytes = checkpoint.state.length;
-    this.#parts.headroom.noteCheckpoint(this.#stateBytes);
+    // The length of a tail is known only once it is written.
+    if (checkpoint.tail === undefined) this.#noteSize(checkpoint.state.length);
     this.isWanted = false;
     this.#asked = trimmedIn(this.#parts.options, checkpoint.state);
+  }
+
+  #noteSize(stateBytes: number): void {
+    this.#stateBytes = stateBytes;
+    this.#parts.headroom.noteCheckpoint(stateBytes);
   }
 
   /** A received checkpoint at `at` will replace the log. */
@@ -79,21 +84,22 @@ export class CheckpointWriter {
    * A trim has freed space, so a checkpoint that found no room may fit now. A newer one cannot take
    * its place, because it may cover records that are not trimmed.
    */
-  *maybeWriteAgain(checkpoint: Checkpoint): Flow<void> {
+  *maybeWriteAgain(checkpoint: NewCheckpoint): Flow<void> {
     const isWritten = checkpoint.at.index <= this.#parts.checkpoints.newestIndex;
     if (isWritten || this.#bounds.isInstalling || !this.#trims.freesSegment(checkpoint.at)) return;
     yield* this.write(checkpoint);
     this.#parts.signals.maintenanceIsDue();
   }
 
-  *write(checkpoint: Checkpoint): Flow<void> {
+  *write(checkpoint: NewCheckpoint): Flow<void> {
     if (this.waiting === checkpoint) this.waiting = null;
     const { options, checkpoints, segments, hardState, archive, space } = this.#parts;
     const { at, state } = checkpoint;
+    let stateBytes = null as number | null;
     const write = function* (): Flow<void> {
       // A start would no longer replay the entry that ended the absence.
       yield* archive.saveAbsence();
-      yield* replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
+      stateBytes = yield* storeCheckpoint(checkpoint, options.tails);
     };
     try {
       // A whole reserve is used only for a checkpoint after which space can be freed. Segments that
@@ -101,6 +107,8 @@ export class CheckpointWriter {
       if (this.#trims.freesSegment(at) || this.coversNewTrim(at))
         yield* this.#withAllRoom(at, write);
       else yield* space.lacksReserve ? space.withReserve(write) : write();
+      if (stateBytes === null) return;
+      if (checkpoint.tail !== undefined) this.#noteSize(stateBytes);
       checkpoints.add(at);
       // Entries up to here are never truncated.
       if (!this.#bounds.isInstalling) segments.release(at.index);

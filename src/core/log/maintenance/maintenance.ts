@@ -12,7 +12,7 @@ import { ifRoom } from "../archive/archive.ts";
 import type { Bounds } from "../bounds.ts";
 import { isFull } from "../disk-space.ts";
 import { type Flow, perform } from "../flow.ts";
-import type { Checkpoint } from "../format/checkpoint.ts";
+import type { NewCheckpoint } from "../format/checkpoint.ts";
 import { checkpointFile, incomingFile, installFile } from "../format/file-names.ts";
 import { encodeTopicFile } from "../format/topic-file.ts";
 import type { Headroom } from "../headroom.ts";
@@ -82,7 +82,7 @@ export class Maintenance {
     this.wake();
   }
 
-  checkpoint(checkpoint: Checkpoint): void {
+  checkpoint(checkpoint: NewCheckpoint): void {
     this.#writer.request(checkpoint);
     this.wake();
   }

@@ -9,10 +9,10 @@ import type { LogPoint } from "../../entries/entry.ts";
 import { type Flow, perform, readAt } from "../flow.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
-  type Checkpoint,
   type CheckpointHeader,
-  decodeCheckpoint,
+  type CheckpointTails,
   decodeCheckpointHeader,
+  type LoadedCheckpoint,
 } from "../format/checkpoint.ts";
 import {
   baseOfStore,
@@ -31,22 +31,30 @@ const STATE_PIECE_BYTES = 4 * 1024 * 1024;
 /** Bytes per read when a checkpoint is only verified. */
 const PIECE_BYTES = 256 * 1024;
 
+interface ReadingOptions {
+  readonly sizes?: LogSizes | undefined;
+  readonly tails?: CheckpointTails | undefined;
+}
+
 /** The checkpoints in a directory. */
 export interface FoundCheckpoints {
   /** Ascending, up to the newest. Taken from the names; the content is read when it is needed. */
   readonly indexes: readonly LogIndex[];
   /** The newest that can be read; null if there is none. */
-  readonly newest: Checkpoint | null;
+  readonly newest: LoadedCheckpoint | null;
   /** Newer checkpoints that cannot be read, newest first. */
   readonly skipped: readonly Damage[];
 }
 
-export function* findCheckpoints(files: FileNames, sizes: LogSizes = {}): Flow<FoundCheckpoints> {
+export function* findCheckpoints(
+  files: FileNames,
+  options: ReadingOptions = {},
+): Flow<FoundCheckpoints> {
   const indexes = [...files].map(indexOfCheckpoint).filter((index) => index !== null);
   indexes.sort((a, b) => a - b);
   const skipped: Damage[] = [];
   for (let index = indexes.at(-1); index !== undefined; index = indexes.at(-1)) {
-    const newest = yield* readCheckpoint(checkpointFile(index), sizes);
+    const newest = yield* readCheckpoint(checkpointFile(index), options);
     if (newest !== null) return { indexes, newest, skipped };
     skipped.push(unreadable(index));
     indexes.pop();
@@ -97,26 +105,42 @@ export function unreadable(index: LogIndex): Damage {
  * version, or of another index than its name says. A large state is read in pieces, so that a slow
  * disk does not look like a hanging one, directly into the buffer that is returned.
  */
-export function* readCheckpoint(file: string, sizes: LogSizes = {}): Flow<Checkpoint | null> {
+export function* readCheckpoint(
+  file: string,
+  { sizes = {}, tails }: ReadingOptions,
+): Flow<LoadedCheckpoint | null> {
   const { checkpointFirstBytes = FIRST_BYTES, checkpointPieceBytes = STATE_PIECE_BYTES } = sizes;
   const first = yield* readAt(file, 0, checkpointFirstBytes);
   const header = decodeCheckpointHeader(first);
   if (header === null || header.at.index !== indexOfName(file)) return null;
-  const length = CHECKPOINT_HEADER_BYTES + header.stateBytes;
-  if (first.length < checkpointFirstBytes || first.length >= length) {
-    return decodeCheckpoint(freeze(first.subarray(0, length)));
-  }
+  const { stateBytes } = header;
+  let state: Uint8Array = first.subarray(CHECKPOINT_HEADER_BYTES).subarray(0, stateBytes);
   // Checked before memory is allocated for bytes that are not there.
-  if ((yield* readAt(file, length - 1, 1)).length === 0) return null;
-  const state = new Uint8Array(header.stateBytes);
-  state.set(first.subarray(CHECKPOINT_HEADER_BYTES));
-  for (let at = first.length - CHECKPOINT_HEADER_BYTES; at < state.length;) {
-    const piece = yield* readState(file, at, Math.min(checkpointPieceBytes, state.length - at));
-    if (piece.length === 0) return null;
-    state.set(piece, at);
-    at += piece.length;
+  if (state.length < stateBytes) {
+    if (first.length < checkpointFirstBytes) return null;
+    if ((yield* readState(file, stateBytes - 1, 1)).length === 0) return null;
   }
-  return crc32c(state) === header.stateCrc ? { at: header.at, state: freeze(state) } : null;
+  const findTail = () => Math.min(tails?.find(state, stateBytes) ?? stateBytes, stateBytes);
+  let crc = crc32c(state);
+  for (let wanted = findTail(); state.length < wanted; wanted = findTail()) {
+    const longer = new Uint8Array(wanted);
+    longer.set(state);
+    for (let at = state.length; at < wanted;) {
+      const piece = yield* readState(file, at, Math.min(checkpointPieceBytes, wanted - at));
+      if (piece.length === 0) return null;
+      longer.set(piece, at);
+      crc = crc32c(piece, crc);
+      at += piece.length;
+    }
+    state = longer;
+  }
+  if (!(yield* verifyRest(file, header, state.length, crc, checkpointPieceBytes))) return null;
+  const tailAt = findTail();
+  if (tailAt < stateBytes) {
+    state = new Uint8Array(state.subarray(0, tailAt));
+    tails?.count(state, tailAt - stateBytes);
+  }
+  return { ...header, state: freeze(state) };
 }
 
 /** Verifies a checkpoint without keeping its state: it needs memory for one piece only. */
@@ -129,15 +153,32 @@ export function* verifyCheckpoint(
   const header = decodeCheckpointHeader(first);
   if (header === null || header.at.index !== indexOfName(file)) return null;
   const begin = first.subarray(CHECKPOINT_HEADER_BYTES).subarray(0, header.stateBytes);
-  let crc = crc32c(begin);
-  for (let at = begin.length; at < header.stateBytes;) {
-    const length = Math.min(checkpointPieceBytes, header.stateBytes - at);
+  const isIntact = yield* verifyRest(
+    file,
+    header,
+    begin.length,
+    crc32c(begin),
+    checkpointPieceBytes,
+  );
+  return isIntact ? header : null;
+}
+
+/** Reads the state from `position` on. `crcBefore` is the checksum of the bytes before it. */
+function* verifyRest(
+  file: string,
+  { stateBytes, stateCrc }: CheckpointHeader,
+  position: number,
+  crcBefore: number,
+  pieceBytes: number,
+): Flow<boolean> {
+  let crc = crcBefore;
+  for (let at = position; at < stateBytes; at += pieceBytes) {
+    const length = Math.min(pieceBytes, stateBytes - at);
     const piece = yield* readState(file, at, length);
-    if (piece.length < length) return null;
+    if (piece.length < length) return false;
     crc = crc32c(piece, crc);
-    at += length;
   }
-  return crc === header.stateCrc ? header : null;
+  return crc === stateCrc;
 }
 
 /** Bytes of a checkpoint's state, not verified; fewer only at its end. */

@@ -41,7 +41,7 @@ export function* findCut(facts: RecoveryFacts, lost: LostEnd): Flow<LostEnd | nu
  */
 function* lookBefore(facts: RecoveryFacts, lost: LostEnd): Flow<boolean | LostEnd> {
   const files: FileNames = new Set([...facts.files].filter((file) => !isCut(file, lost.from)));
-  const checkpoints = yield* findCheckpoints(files);
+  const checkpoints = yield* findCheckpoints(files, { tails: facts.options.tails });
   const state = withLoss(facts.state, lost.from);
   try {
     const { tail } = yield* readSegments({ ...facts, files, checkpoints, state });

@@ -130,7 +130,7 @@ export function* openDirectory(
   const archived = yield* readArchiveManifest(files);
   for (const file of files) if (isAdoptedStore(file, archived)) files.delete(file);
   yield* restoreCheckpointName(files);
-  const checkpoints = yield* findCheckpoints(files, options.sizes);
+  const checkpoints = yield* findCheckpoints(files, options);
   const { identity, cleanStop } = manifest;
   const catalogue = yield* readCatalogue(files, identity);
   const known = { identity, cleanStop, slot, state, archiveEnd: archived.manifest.end };
@@ -305,7 +305,7 @@ function* completeInstall({
   file,
   files,
 }: InterruptedInstall): Flow<void> {
-  const base = yield* readCheckpoint(file, options.sizes);
+  const base = yield* readCheckpoint(file, options);
   if (base === null) throw damaged(file, 0, "the checkpoint that replaces the log cannot be read");
   const { at } = base;
   // The file may be readable under its name and yet not durable, if an earlier sync failed.

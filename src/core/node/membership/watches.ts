@@ -13,7 +13,7 @@ import {
   NEVER,
 } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
+import { type Membership, nameOf } from "../../entries/cluster-members.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import { describeLostMajority } from "../explanations.ts";
@@ -68,6 +68,8 @@ export class Watches implements Duty {
   readonly #situations = new Map<Watch, Situation>();
   /** The node was started from a copied directory, and has not caught up (src/core/raft/copied-disk.ts). */
   #isCopy = false;
+  /** A committed membership has had this node since its start. */
+  #wasMember = false;
 
   constructor(context: NodeContext, links: Links) {
     this.#context = context;
@@ -92,6 +94,20 @@ export class Watches implements Duty {
     return (shown && this.#situations.get(shown)?.why) ?? (this.#isCopy ? COPY : null);
   }
 
+  /**
+   * A node that is being added does not find itself in the first entries either. So this one must have
+   * seen its removal committed, or hear from the members that they do not list it.
+   */
+  get isRemoved(): boolean {
+    const { hasLog, state, self } = this.#context.replica;
+    const isListed = hasMember(state.membership, self);
+    if (this.#wasMember && !isListed && !hasMember(state.committedMembership, self)) return true;
+    if (!hasLog) return false;
+    for (const [{ find }, { logged }] of this.#situations)
+      if (find === notAdmitted) return logged !== null;
+    return false;
+  }
+
   start(): void {
     const { options, output } = this.#context;
     this.#isCopy = options.isCopy === true;
@@ -105,6 +121,7 @@ export class Watches implements Duty {
       this.#isCopy = false;
       output.notice("info", "copy-caught-up", { index: replica.log.durableIndex });
     }
+    this.#wasMember ||= hasMember(replica.state.committedMembership, replica.self);
     for (const watch of this.#watches) {
       const facts = watch.find(this.#context, this.#links);
       if (facts === null) this.#situations.delete(watch);
@@ -132,6 +149,10 @@ export class Watches implements Duty {
   checkBounds(): void {
     assertOnlyLive("situations", this.#situations.keys(), (watch) => this.#watches.includes(watch));
   }
+}
+
+function hasMember({ members }: Membership, member: MemberId | null): boolean {
+  return members.some(({ id }) => id === member);
 }
 
 function awaitedOf({ replica }: NodeContext): string {
@@ -191,7 +212,7 @@ function notAdmitted({ options, replica }: NodeContext, links: Links): Facts | n
     const why = `the cluster lists ${name}, but this node is empty: once there is a leader, run ${replace}`;
     return { why };
   }
-  if (isListed && state.membership.members.some(({ id }) => id === self)) return null;
+  if (isListed && hasMember(state.membership, self)) return null;
   const why =
     `this node was removed from the cluster: run ${add}. If the leader refuses its old log, as it ` +
     "may with compacted topics, start it with an empty directory (in Kubernetes: delete its " +

@@ -7,6 +7,7 @@ import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
+import type { CheckpointTail } from "../../log/format/checkpoint.ts";
 import type { LogEvent } from "../../log/protocol.ts";
 import { encodeInSteps } from "../../state/checkpoint.ts";
 import type { StateAt } from "../../state/state.ts";
@@ -25,6 +26,12 @@ const REST_BYTES_PER_MS = 50;
 /** A start keeps the headers of all entries after the last checkpoint in memory. */
 const REST_ENTRIES_MAX = 1_000_000;
 
+/** The user's state machine in a checkpoint. */
+export interface SavedMachine {
+  readonly bytes: FrozenBytes;
+  readonly tail?: CheckpointTail;
+}
+
 interface Rest {
   readonly until: Instant;
   readonly rowCount: number;
@@ -39,6 +46,8 @@ export class Checkpoints {
   readonly #taken: () => void;
   /** The size of the last one since the start. */
   bytes = 0;
+  /** The size of the restored one without its tail. */
+  loadedBytes = 0;
   #isDue = false;
   #rest: Rest | null = null;
   #index: LogIndex = NO_INDEX;
@@ -61,7 +70,8 @@ export class Checkpoints {
   }
 
   /** The state was restored from a checkpoint or snapshot at this index. */
-  restored(index: LogIndex): void {
+  restored(index: LogIndex, loadedBytes: number): void {
+    this.loadedBytes = loadedBytes;
     this.#index = index;
     this.#rest = null;
     this.#paused = null;
@@ -132,20 +142,36 @@ export class Checkpoints {
   *#collect(index: LogIndex): Steps<void> {
     const collected = yield* this.#replica.state.stepsTo(index);
     if (this.#replica.hasMachine) this.#awaited = collected;
-    else yield* this.#encode(collected, EMPTY_BYTES);
+    else yield* this.#encode(collected, { bytes: EMPTY_BYTES });
   }
 
-  *#encode(collected: StateAt, machine: FrozenBytes): Steps<void> {
+  *#encode(collected: StateAt, { bytes: machine, tail }: SavedMachine): Steps<void> {
     const { rowCount } = this.#replica.state;
     const state = yield* encodeInSteps({ ...collected, machine });
-    this.bytes = state.length;
-    if (state.length >= this.#largeBytes) {
-      const until = after(this.#replica.now, millis(Math.ceil(state.length / REST_BYTES_PER_MS)));
-      const segments = Math.ceil((LOG_BYTES_PER_BYTE * state.length) / this.#segmentBytesMax);
-      this.#rest = { until, rowCount, segmentsLeft: segments };
-    }
-    this.#held = { kind: "checkpoint", at: collected.at, state };
+    // Until a tail is written, the last size is the best guess.
+    this.#beginRest(
+      tail === undefined ? state.length : Math.max(state.length, this.bytes),
+      rowCount,
+    );
+    const counted = tail && (() => this.#count(tail, state.length, rowCount));
+    this.#held = { kind: "checkpoint", at: collected.at, state, tail: counted };
     this.maybeWrite();
+  }
+
+  *#count(tail: CheckpointTail, headBytes: number, rowCount: number): ReturnType<CheckpointTail> {
+    let bytes = headBytes;
+    for (const parts of tail()) {
+      for (const { length } of parts ?? []) bytes += length;
+      yield parts;
+    }
+    this.#beginRest(bytes, rowCount);
+  }
+
+  #beginRest(bytes: number, rowCount: number): void {
+    this.bytes = bytes;
+    const until = after(this.#replica.now, millis(Math.ceil(bytes / REST_BYTES_PER_MS)));
+    const segmentsLeft = Math.ceil((LOG_BYTES_PER_BYTE * bytes) / this.#segmentBytesMax);
+    this.#rest = bytes < this.#largeBytes ? null : { until, rowCount, segmentsLeft };
   }
 
   /** The last entry of the newest checkpoint, which may not be durable yet. */
@@ -201,7 +227,7 @@ export class Checkpoints {
   }
 
   /** `machine` is the user's state machine as of `awaitedIndex`. */
-  finish(machine: FrozenBytes): void {
+  finish(machine: SavedMachine): void {
     const awaited = this.#awaited;
     assert(awaited !== null, "a checkpoint is finished once");
     this.#awaited = null;

@@ -405,7 +405,7 @@ export class Snapshots {
     this.#output.notice("info", "snapshot-received", {
       from,
       index: at.index,
-      bytes: state.length,
+      bytes: name.length,
     });
     this.#reply(from, name, name.length);
     return { kind: "snapshot-received", from, term, round, snapshot: { at, membership, state } };
