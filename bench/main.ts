@@ -62,6 +62,11 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     load: async () => (await import("./uses/uses.ts")).runUsesBench,
     parts: async () => (await import("./uses/uses.ts")).USES_PARTS,
   },
+  machine: {
+    what: "commands and reads of an embedded machine beside hashicorp/raft, and a machine of 1 GiB; needs Go and 5 GB of memory",
+    load: async () => (await import("./machine/machine.ts")).runMachineBench,
+    parts: async () => Object.keys((await import("./machine/machine.ts")).MACHINE_PARTS),
+  },
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
     load: async () => (await import("./profile.ts")).runProfileBench,

@@ -6,10 +6,10 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { projectFile } from "../../src/adapters/project-files.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { freeAddresses } from "../kafka/brokers.ts";
+import { until } from "../machine/members.ts";
 import { measureProcesses, PROBE_FLAGS } from "./bed.ts";
 import type { Visit } from "./visit.ts";
 
@@ -60,11 +60,6 @@ class Members {
     await Promise.all(NAMES.map((name) => this.kill(name)));
     rmSync(this.#folder, { recursive: true, force: true });
   }
-}
-
-async function until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-  for (const end = performance.now() + PATIENCE_MS; !(await isDone()); await sleep(100))
-    if (performance.now() > end) throw new Error(`in vain: ${what}`);
 }
 
 /** Returns whether the absent member gets a snapshot of this size. */
