@@ -176,7 +176,8 @@ export class ProcessHost extends SimServer {
       this.#step({ kind: "deadline" });
     }
     const next = this.#process?.deadline ?? null;
-    if (next !== null && next !== this.#rungDeadline)
+    // No run lasts until a deadline such as Infinity, and the clock could not count to it.
+    if (next !== null && next !== this.#rungDeadline && next * 1000 < 2 ** 50)
       this.clock?.wakeAt(Math.ceil(next * 1000) as Instant);
   }
 

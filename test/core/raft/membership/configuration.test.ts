@@ -16,6 +16,7 @@ test.each([
   { voters: ["ada", ""] },
   { id: "" },
   { heartbeatInterval: 0 },
+  { electionTimeoutMin: 150, electionTimeoutMax: 300, heartbeatInterval: 50 },
   { heartbeatInterval: millis(150) },
   { electionTimeoutMax: millis(100) },
   { electionTimeoutMin: Number.NaN },
