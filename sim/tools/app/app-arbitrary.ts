@@ -5,37 +5,9 @@ import type * as FastCheck from "fast-check";
 import { type Arbitrary, type ArbitraryParts, streamFor } from "../../plan/plan-arbitrary.ts";
 import { type AppChoices, type AppPlan, regressionPlanOf } from "./app-plan.ts";
 import { drawAppPlan, emptyPlanOf } from "./faults/draws.ts";
-import { type FailedRun, shrinkAppPlan } from "./search/shrink-app.ts";
+import { type AppShrinkSteps, shrinkAppPlan } from "./search/shrink-app.ts";
 
 const SEEDS = 2 ** 31;
-
-const failedRuns = new WeakMap<object, FailedRun>();
-
-/** fast-check only says that a plan has failed, but shrinking also uses how, and which faults have struck. */
-export function noteFailedRun(plan: object, run: FailedRun | null): void {
-  if (run !== null) failedRuns.set(plan, run);
-}
-
-/** A property can also fail after its run, or run a copy of the plan. */
-function findFailedRun(plan: AppPlan): FailedRun {
-  return (
-    failedRuns.get(plan) ?? { plan, struck: plan.faults, services: [], kind: "the property fails" }
-  );
-}
-
-/** Yields plans, and gets back whether each has failed. The last one that fails is the smallest. */
-function* shrinkSteps(failed: AppPlan): Generator<AppPlan, void, AppPlan | null> {
-  const steps = shrinkAppPlan(findFailedRun(failed));
-  let last = failed;
-  let step = steps.next();
-  while (!step.done) {
-    const shown = yield step.value;
-    last = shown ?? last;
-    step = steps.next(shown && findFailedRun(shown));
-  }
-  // fast-check keeps any plan that fails, even if it fails in another way.
-  if (JSON.stringify(last.faults) !== JSON.stringify(step.value.plan.faults)) yield step.value.plan;
-}
 
 /**
  * An arbitrary that shrinks towards few, short faults. `fc` is fast-check itself. Each drawn plan has
@@ -43,15 +15,14 @@ function* shrinkSteps(failed: AppPlan): Generator<AppPlan, void, AppPlan | null>
  */
 export function appPlans(fc: ArbitraryParts, choices: AppChoices = {}): Arbitrary<AppPlan> {
   emptyPlanOf("1", choices);
-  type Steps = ReturnType<typeof shrinkSteps>;
 
-  function show(plan: AppPlan, steps?: Steps): FastCheck.Value<AppPlan> {
+  function show(plan: AppPlan, steps?: AppShrinkSteps): FastCheck.Value<AppPlan> {
     const value = () => JSON.stringify(regressionPlanOf(plan));
     return new fc.Value(Object.defineProperty({ ...plan }, fc.toStringMethod, { value }), steps);
   }
 
   /** If fast-check shrinks a proposal, it has failed. If it takes the next one instead, it has passed. */
-  function* propose(failed: AppPlan, steps: Steps): Generator<FastCheck.Value<AppPlan>> {
+  function* propose(failed: AppPlan, steps: AppShrinkSteps): Generator<FastCheck.Value<AppPlan>> {
     for (let step = steps.next(failed); !step.done; step = steps.next(null))
       yield show(step.value, steps);
   }
@@ -65,8 +36,12 @@ export function appPlans(fc: ArbitraryParts, choices: AppChoices = {}): Arbitrar
       return Array.isArray(Object(value).faults) && Object(value).mayMiss === true;
     }
 
+    /** It must not use what a run has shown, because fast-check replays a `path` without running it. */
     override shrink(plan: AppPlan, context: unknown): IteratorObject<FastCheck.Value<AppPlan>> {
-      return streamFor(fc, propose(plan, (context as Steps | undefined) ?? shrinkSteps(plan)));
+      return streamFor(
+        fc,
+        propose(plan, (context as AppShrinkSteps | undefined) ?? shrinkAppPlan(plan)),
+      );
     }
   }
   return new AppPlanArbitrary();

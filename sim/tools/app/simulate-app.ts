@@ -4,7 +4,6 @@ import { refuseUnknown } from "../../../src/client/options.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { MarkCounts } from "../../observe/coverage-marks.ts";
 import { warnOfWeakTest } from "../warnings.ts";
-import { noteFailedRun } from "./app-arbitrary.ts";
 import { APP_OPTIONS, type AppOptions, type RunSettings, settingsOf } from "./app-options.ts";
 import { type AppFault, type AppPlan, type AppPlanDraft, appPlanOf } from "./app-plan.ts";
 import { type AppOutcome, runApp } from "./app-run.ts";
@@ -12,7 +11,6 @@ import type { App } from "./app-tools.ts";
 import { drawAppPlan } from "./faults/draws.ts";
 import { PropertyRuns } from "./late-work.ts";
 import { missedIn, warnOfGaps, whyUnproven } from "./proof.ts";
-import { describeFailedRun } from "./search/shrink-app.ts";
 import { AppDrawing } from "./story/app-drawing.ts";
 import { AppFailure, failureOf } from "./story/app-failure.ts";
 
@@ -52,7 +50,6 @@ export async function simulateApp<M extends StateMachine = StateMachine>(
   const namesSites = property !== null;
   const outcome = await runAndDraw(plan, app as App, { ...settings, namesSites }, options.draw);
   property?.add(outcome);
-  if (typeof seedOrPlan === "object") noteFailedRun(seedOrPlan, describeFailedRun(outcome));
   await judge(outcome, app as App, options);
   const why = property?.whyUnproven ?? null;
   if (why !== null) throw new AppFailure(plan.seed, outcome.story.headlines, "proves-nothing", why);

@@ -289,7 +289,10 @@ test("fast-check shrinks a plan to the one that exploreApp gets from its seed", 
     plans,
     async (plan) => void (await simulateApp(plan, leasing(false), ONCE)),
   );
-  const { counterexample } = await runDetails(property, { seed: 1, numRuns: 50 });
+  const { counterexample, counterexamplePath } = await runDetails(property, {
+    seed: 1,
+    numRuns: 50,
+  });
   const { seed, faults } = counterexample?.[0] ?? expect.unreachable();
   const { plan } = await failureOf(
     exploreApp(leasing(false), { ...QUIET, firstSeed: Number(seed), seeds: 1, forMs: 0 }),
@@ -297,6 +300,8 @@ test("fast-check shrinks a plan to the one that exploreApp gets from its seed", 
   expect(drawAppPlan(seed).faults.length).toBeGreaterThan(4);
   expect(faults).toHaveLength(1);
   expect(faults).toEqual(plan?.faults);
+  const [replayed] = await fc.sample(plans, { seed: 1, path: `${counterexamplePath}`, numRuns: 1 });
+  expect(replayed?.faults).toEqual(faults);
 });
 
 test.each([

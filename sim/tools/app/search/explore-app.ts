@@ -17,7 +17,7 @@ import { warnOfBlindness } from "../proof.ts";
 import { judge, runAndDraw } from "../simulate-app.ts";
 import { AppFailure, failureOf } from "../story/app-failure.ts";
 import { Coverage, describeCoverage, type ProcessCoverage } from "./coverage.ts";
-import { describeFailedRun, type FailedRun, shrinkAppPlan } from "./shrink-app.ts";
+import { shrinkAppPlan } from "./shrink-app.ts";
 import { type Plans, Sweep } from "./sweep.ts";
 import { type RunningTest, runningTest } from "./test-runner.ts";
 
@@ -106,7 +106,7 @@ class Search {
   #unhealedRuns = 0;
   /** The errors that client libraries have caught: their number, and the first. */
   readonly #handlerErrors = { count: 0, first: "" };
-  /** The run that has failed, while it is shrunk. */
+  /** The smallest run that has failed, while shrinking goes on. */
   #unshrunk: AppOutcome | null = null;
   #isSwept = false;
   #progressAtMs = FIRST_PROGRESS_MS;
@@ -222,17 +222,17 @@ class Search {
   }
 
   async #fail(failed: AppOutcome): Promise<void> {
-    const describe = (outcome: AppOutcome): (FailedRun & AppOutcome) | null => {
-      const run = describeFailedRun(outcome);
-      return run && { ...outcome, ...run };
-    };
-    const first = describe({ ...failed, plan: regressionPlanOf(failed.plan) }) as FailedRun &
-      AppOutcome;
-    const steps = shrinkAppPlan(first);
-    this.#unshrunk = first;
-    let step = steps.next();
-    while (!step.done) step = steps.next(describe(await this.#run(step.value)));
-    const smallest = step.value;
+    let smallest = { ...failed, plan: regressionPlanOf(failed.plan) };
+    const steps = shrinkAppPlan(smallest.plan, failed.struck);
+    // Each run that spins takes seconds.
+    const spins = failed.failure?.code === "never-ends" && failed.failure.spins === true;
+    for (let step = steps.next(); !step.done && !spins;) {
+      this.#unshrunk = smallest;
+      const outcome = await this.#run(step.value);
+      const isSame = nameFailure(outcome) === nameFailure(failed);
+      if (isSame) smallest = outcome;
+      step = steps.next(isSame ? outcome.plan : null);
+    }
     if (this.#options.draw !== undefined)
       await runAndDraw(smallest.plan, this.#app, this.#settings, this.#options.draw);
     await judge(smallest, this.#app, this.#options, this.#counts.runs + 1);
@@ -297,4 +297,10 @@ class Search {
     if (this.#options.print === undefined) process.stderr.write(`${text}\n`);
     else this.#options.print(text);
   }
+}
+
+/** Without some fault, a script may wait in vain for another state. That is not the same failure. */
+function nameFailure({ failure, report }: AppOutcome): string {
+  if (failure?.code === "never-reached") return `${failure.code} ${failure.cause.what}`;
+  return `${failure?.code} ${report.violation?.property ?? Object(failure?.cause).name}`;
 }

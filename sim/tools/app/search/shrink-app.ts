@@ -8,72 +8,38 @@ import {
   SHORT_DURATIONS_MS,
   setsClocks,
 } from "../app-plan.ts";
-import type { AppOutcome } from "../app-run.ts";
 
-/** What shrinking needs to know of a run that has failed. */
-export interface FailedRun extends Pick<AppOutcome, "plan" | "struck" | "services"> {
-  /** Runs with the same text fail in the same way. */
-  readonly kind: string;
-  /** Each run that spins takes seconds. */
-  readonly spins?: boolean;
-}
+/** Yields smaller plans. Pass back each one that fails in the same way, and null for the others. */
+export type AppShrinkSteps<Result = void> = Generator<AppPlan, Result, AppPlan | null>;
 
-const RUNS_MAX = 150;
+const RUNS_MAX = 200;
 const CLOCK_ERRORS_MS = [200, 2000, 10_000];
+const PROCESSES_TRIED = 8;
 
-/** Null if it has passed. Without some fault, a script may wait in vain for another state, which is another failure. */
-export function describeFailedRun({
-  plan,
-  struck,
-  services,
-  failure,
-  report,
-}: AppOutcome): FailedRun | null {
-  if (failure === null) return null;
-  const detail =
-    failure.code === "never-reached"
-      ? failure.cause.what
-      : (report.violation?.property ?? Object(failure.cause).name);
-  const spins = failure.code === "never-ends" && failure.spins === true;
-  return { plan, struck, services, kind: `${failure.code} ${detail}`, spins };
-}
-
-/** Yields smaller plans. Pass back how each has failed, or null. Returns the smallest run that fails alike. */
-export function* shrinkAppPlan<Run extends FailedRun>(
-  failed: Run,
-): Generator<AppPlan, Run, Run | null> {
-  if (failed.spins) return failed;
-  let best = failed;
-  const tried = new Set([JSON.stringify(failed.plan.faults)]);
-  function* takesFirst(
-    candidates: readonly (readonly AppFault[])[],
-  ): Generator<AppPlan, boolean, Run | null> {
+/** `struck` are the faults that may matter, if that is known. */
+export function* shrinkAppPlan(
+  failed: AppPlan,
+  struck: readonly AppFault[] = failed.faults,
+): AppShrinkSteps {
+  let best = failed.faults;
+  const tried = new Set([JSON.stringify(best)]);
+  function* takesFirst(candidates: readonly (readonly AppFault[])[]): AppShrinkSteps<boolean> {
     for (const faults of candidates) {
       const key = JSON.stringify(faults);
       if (tried.has(key) || tried.size > RUNS_MAX) continue;
       tried.add(key);
-      const run = yield { ...failed.plan, faults };
-      if (run?.kind !== failed.kind) continue;
-      best = run;
+      const kept = yield { ...failed, faults };
+      if (kept === null) continue;
+      best = kept.faults;
       return true;
     }
     return false;
   }
-  const subsets = [[], ...failed.struck.map((fault) => [fault]), failed.struck];
-  yield* takesFirst(subsets.filter(({ length }) => length < failed.plan.faults.length));
-  const withoutOne = ({ faults } = best.plan) => faults.map((_, nth) => faults.toSpliced(nth, 1));
-  while (best.plan.faults.length > 1 && (yield* takesFirst(withoutOne())));
-  for (const weaken of [shorten, lessenClockError])
-    for (const [nth, fault] of best.plan.faults.entries())
-      yield* takesFirst(weaken(fault).map((weaker) => best.plan.faults.with(nth, weaker)));
-  // A seed draws any number for a process, which counts modulo those that were spawned.
-  const { services, plan } = best;
-  const renumber = (fault: AppFault) =>
-    typeof fault.process === "number" && services.length > 0
-      ? { ...fault, process: fault.process % services.length }
-      : fault;
-  yield* takesFirst([plan.faults.map(renumber)]);
-  return best;
+  yield* takesFirst([[], ...struck.map((fault) => [fault]), struck]);
+  while (best.length > 1 && (yield* takesFirst(best.map((_, nth) => best.toSpliced(nth, 1)))));
+  for (const weaken of [shorten, lessenClockError, renumber])
+    for (const [nth, fault] of best.entries())
+      yield* takesFirst(weaken(fault).map((weaker) => best.with(nth, weaker)));
 }
 
 function shorten({ outlastsTimeouts: _, ...fault }: AppFault): AppFault[] {
@@ -87,4 +53,10 @@ function lessenClockError(fault: AppFault): AppFault[] {
   const { kind, byMs = CLOCK_ERROR_MS } = fault;
   const smaller = CLOCK_ERRORS_MS.filter((ms) => setsClocks(kind) && ms < Math.abs(byMs));
   return smaller.map((ms) => ({ ...fault, byMs: Math.sign(byMs) * ms }));
+}
+
+/** A seed draws any number for a process, which counts modulo those that were spawned. */
+function renumber(fault: AppFault): AppFault[] {
+  const length = typeof fault.process === "number" ? Math.min(fault.process, PROCESSES_TRIED) : 0;
+  return Array.from({ length }, (_, process) => ({ ...fault, process }));
 }
