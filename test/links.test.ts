@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 
-const WRITTEN_PAGES_MAX = 41;
+const WRITTEN_PAGES_MAX = 42;
 /** As `wc -w` counts them, with code and the bars of tables. */
 const WRITTEN_WORDS_MAX = 49_300;
 

@@ -32,6 +32,8 @@ const OPTIONS = {
   logSizes: { applyBytesMax: 256, checkpointFirstBytes: 128 },
 };
 
+const REMOVAL = { kind: "remove-member", nodes: [2], atMs: 500, forMs: 20_000 } as const;
+
 export interface LibraryReport {
   readonly verdict: "pass" | "safety";
   readonly violation: Violation | null;
@@ -46,6 +48,7 @@ export async function runLibrarySeed(seed: string): Promise<LibraryReport> {
   const options = { machine: () => commands(new Ledger()), runsTwice: false, busyLimitMs: 60_000 };
   try {
     const { story } = await simulateApp({ seed, faults: [], options: OPTIONS }, app, options);
+    await simulateApp({ seed, faults: [REMOVAL] }, checkRemoval, options);
     return { verdict: "pass", violation: null, reached, story };
   } catch (error) {
     if (!(error instanceof AppFailure)) throw error;
@@ -53,6 +56,23 @@ export async function runLibrarySeed(seed: string): Promise<LibraryReport> {
     const violation = { property, facts: [error.message], at: 0 as Instant, node: null };
     return { verdict: "safety", violation, reached, story: [] };
   }
+}
+
+/** A member that is removed while it reads hears that within seconds. */
+async function checkRemoval({ embed }: AppTools<LedgerMachine>): Promise<void> {
+  const node = await embed("n2");
+  await node.submit({ tag: "first" });
+  let error: unknown = null;
+  for (
+    const endMs = Date.now() + REMOVAL.forMs;
+    error === null && Date.now() < endMs;
+    await sleep(100)
+  )
+    error = await node
+      .read(() => null, { timeoutMs: STEP_DOWN_MS })
+      .catch((thrown: unknown) => thrown);
+  const isTold = error instanceof CairnError && error.code === "removed";
+  promised("removal-told", isTold, `the reads of a removed member end with ${error}`);
 }
 
 class LibraryRun {

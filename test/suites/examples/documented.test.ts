@@ -18,6 +18,7 @@ const pages = [
   "docs/build/workers.md",
   "docs/build/retries.md",
   "docs/interfaces/embedding.md",
+  "docs/interfaces/raft.md",
   "docs/build/transactions.md",
   "docs/test/simulate-your-own.md",
 ];
@@ -42,7 +43,7 @@ function programsOf(page: string): string[] {
       .replace("stopOn:", "signal: AbortSignal.timeout(3000), stopOn:")
       .replaceAll(/10\.0\.0\.\d:8400/g, address)
       .replaceAll("127.0.0.1:8401", ownAddress);
-    if (block.includes('from "cairnlog/node"')) return local;
+    if (/from "cairnlog\/(node|raft)"/.test(block)) return local;
     const whole = block.includes('from "cairnlog/client"') ? local : `${CLIENT}${local}`;
     return block.includes("client.close()") ? whole : `${whole}client.close();\n`;
   });
@@ -97,7 +98,9 @@ test("the examples of the pages compile and run", { timeout: 120_000 }, async ()
   const committed = await client.group("audit").committed("events");
   expect(committed).toEqual([100]);
   expect(stdout).toContain("-- transactions-2\nreceived 5\n");
-  expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
+  expect(stdout).toContain("-- README-2\n5\n5\n");
+  expect(stdout).toContain("-- embedding-1\n1 ann\n-- embedding-2\n{ apple: 2, pear: 1 }\n");
+  expect(stdout).toContain("-- raft-1\nhello from ann is committed\n");
 });
 
 test("the property test of the README passes", { timeout: 300_000 }, async () => {
