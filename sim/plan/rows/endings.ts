@@ -181,7 +181,7 @@ export const ENDINGS = {
     s.strike(0, drop("timeout-now", 1000), failing(s.leader, "full", s.forMs));
     s.send(10, LARGE);
   },
-  /** Full followers never get a trim, and their leader crashes. It may lead as 0.6 does, so they delete. */
+  /** Full followers never get a trim, and their leader crashes. */
   "lost-trim"(s) {
     const downMs = 800 + 2 * s.electionMs;
     s.avoid("topics");
@@ -194,7 +194,6 @@ export const ENDINGS = {
     s.strike(1500, drop("append-request", 700));
     s.send(1600, { kind: "trim", repeats: false, keep: s.pick(0, 5, 15) });
     s.strike(2200, { kind: "crash", node: s.leader, how: "process", downMs });
-    s.tune({ announcesEarly: s.oneIn(2) });
     s.forMs = 2200 + downMs;
   },
   /** Everything is trimmed. Then the first entries of the leader's log are replaced. */

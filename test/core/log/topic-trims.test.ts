@@ -69,22 +69,12 @@ describe("a trim of a log with topics", () => {
     expect(again.opened?.missing).toBeNull();
   });
 
-  test("removes nothing later for a trim that was forgotten", () => {
-    const driver = written(END.offset, 91).trim(END.offset, 1).run();
-    driver.step({ kind: "forget-trims" });
-    expect(startOf(driver.trim(0, 91).run())).toBe(1);
-  });
-
-  test("keeps a forgotten trim in the hard state, because its files are gone", () => {
+  test("keeps a trim in the hard state over a restart, because its files are gone", () => {
     const driver = written(0, 1);
     driver.disk.room = 0;
     driver.write({ entries: topicsAfter(driver.log.status().end, 1, 30) }).retry();
     const start = startOf(driver.trim(END.offset, 40).run());
     expect(start).toBeGreaterThan(25);
-    driver.disk.room = 0;
-    driver.step({ kind: "forget-trims" });
-    driver.write({ entries: topicsAfter(driver.log.status().end, 1, 30) }).retry();
-    driver.trim(0, 60).run();
     driver.disk.room = Number.MAX_SAFE_INTEGER;
     const again = reopened(driver.disk.killImage(), SMALL);
     expect([again.refused, again.opened?.missing, startOf(again)]).toEqual([null, null, start]);

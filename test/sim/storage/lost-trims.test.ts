@@ -1,5 +1,5 @@
 // Members with full disks never get the entry of a trim. Then the leader crashes, and nobody repeats
-// the trim. Under a leader like that of 0.6, they have removed its records by then. The checkers require
+// the trim. Under a leader of 0.6, they had removed its records by then, and start with such directories. The checkers require
 // that no member lacks a record that the cluster keeps, and that no other records are trimmed.
 
 import { expect, test } from "vitest";
@@ -34,6 +34,11 @@ const UNDELIVERED: InjectedFaults = [
   { kind: "crash", node: 0, how: "process", atMs: 3800, downMs: 3000 },
 ];
 
+const upgradeIfFull = (fault: InjectedFaults[number]): InjectedFaults =>
+  fault.kind === "disk-filled"
+    ? [{ kind: "crash", node: fault.node, how: "process", atMs: 3800, downMs: 20 }]
+    : [];
+
 /** How many nodes have completed a trim for themselves, and how many for another member. */
 function run(
   operations: Operations,
@@ -60,7 +65,7 @@ function run(
       workBytes: null,
     },
     operations: [{ kind: "transfer", client: 201, atMs: 600, to: 0 }, ...operations],
-    mishaps: [...mishaps, ...UNDELIVERED],
+    mishaps: [...mishaps, ...UNDELIVERED, ...mishaps.flatMap(upgradeIfFull)],
     healAtMs: 8000,
   });
   expect(runPlan(plan, [observer]).violation).toBeNull();
@@ -71,10 +76,11 @@ function run(
 function repeatedIn(
   operations: Operations,
   mishaps: InjectedFaults,
+  whose: "own" | "other",
 ): Promise<ReturnType<typeof run>> {
   return trySeeds("lost trims", (seed) => {
     const repeated = run(operations, mishaps, seed);
-    situation(() => expect(repeated.own + repeated.other).toBeGreaterThan(0));
+    situation(() => expect(repeated[whose]).toBeGreaterThan(0));
     return repeated;
   });
 }
@@ -100,13 +106,13 @@ test.each(CASES)("a leader completes a trim of %s for a follower", async (_, ope
   const away = { kind: "crash", node: 2, how: "process", atMs: 2900, downMs: 1000 } as const;
   const behind = { kind: "rule", message: "append-request", verdict: "drop" } as const;
   const mishaps = [full(1), away, { ...behind, to: [1], atMs: 2130, forMs: 900 }];
-  expect(await repeatedIn(operations, mishaps)).toEqual({ own: 0, other: 1 });
+  expect(await repeatedIn(operations, mishaps, "other")).toEqual({ own: 0, other: 1 });
 });
 
 test.each(CASES)(
   "a leader completes a trim of %s that it has begun itself",
   async (_, operations) => {
-    expect(await repeatedIn(operations, [full(1), full(2)])).toEqual({ own: 1, other: 0 });
+    expect(await repeatedIn(operations, [full(1), full(2)], "own")).toEqual({ own: 1, other: 0 });
   },
 );
 

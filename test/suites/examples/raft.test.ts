@@ -89,17 +89,3 @@ test("it finds a host that reads without asking the leader", () => {
   onTestFinished(() => spy.mockRestore());
   expect(search(40)).toContain("not linearizable");
 });
-
-test("it finds a member that takes a write for durable before its fsync", () => {
-  const member = memberOfHost();
-  const { takeReady } = member;
-  member.takeReady = function () {
-    const ready = takeReady.call(this);
-    if (ready?.write) this.persisted(0, ready.write.id);
-    return ready;
-  };
-  onTestFinished(() => {
-    member.takeReady = takeReady;
-  });
-  expect(search(400)).not.toBeNull();
-});

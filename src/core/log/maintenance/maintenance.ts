@@ -97,10 +97,6 @@ export class Maintenance {
     this.wake();
   }
 
-  forgetTrims(): void {
-    this.#bounds.trimmed = UNTRIMMED;
-  }
-
   /**
    * Delays trims that would remove entries from `from` on. Readers see a trim at the same place on
    * every member; only its files may be removed later on some.

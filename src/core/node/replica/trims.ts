@@ -1,7 +1,7 @@
 // Tells the log which files it may delete, which follows from committed trims. A full disk may have
 // no space for their entries, so this also tracks the entries and announcements that get it unstuck.
 
-import { type LogIndex, NO_INDEX, type Offset, type Term } from "../../base/ids.ts";
+import { type LogIndex, NO_INDEX, type Offset } from "../../base/ids.ts";
 import { freesSpace } from "../../entries/control.ts";
 import type { Entry } from "../../entries/entry.ts";
 import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../../log/retention/trimmed.ts";
@@ -27,8 +27,6 @@ export class ReplicaTrims {
    * entries.
    */
   #notifiedFrom = NO_INDEX;
-  /** The term whose leader has announced trims to this node; or null. */
-  #announcedIn: Term | null = null;
   #announced = UNTRIMMED;
 
   constructor(replica: Storage) {
@@ -78,15 +76,15 @@ export class ReplicaTrims {
 
   // ---- a full disk ----
 
-  /** What this leader announces to a peer with a full disk. `isEarly`: see NodeOptions.announcesEarly. */
-  forFullPeer(isEarly: boolean): AnnouncedTrims {
+  /** What this leader announces to a peer with a full disk. */
+  forFullPeer(): AnnouncedTrims {
     const { state } = this.#replica;
-    const { index } = isEarly ? state.end : state.committed;
+    const { index } = state.committed;
     const keptFrom = state.keptFromAt(index);
     return { startOffset: state.startOffsetAt(index), ...(keptFrom === null ? {} : { keptFrom }) };
   }
 
-  /** The furthest trims that a leader has announced to this node. Those of a 0.6 leader may never commit. */
+  /** The furthest trims that a leader has announced to this node. OLD DATA 0.6: a noted one may never have committed. */
   get announced(): Trimmed {
     return further(this.#announced, this.#replica.log.notedTrim);
   }
@@ -127,21 +125,7 @@ export class ReplicaTrims {
     if (message.startOffset === undefined || this.#replica.log.room !== "full") return;
     const { startOffset: before, keptFrom } = message;
     const kept = keptFrom === undefined ? {} : { keptFrom };
-    this.#announcedIn = message.term;
     this.#announced = further(this.#announced, { offset: before, keptFrom: keptFrom ?? NO_TOPICS });
     this.#replica.stepLog(this.#replica.now, { kind: "trim", before, ...kept });
-  }
-
-  /**
-   * Forgets the trims that an earlier leader has announced. Safety needs this while a member of 0.6 may
-   * lead, which links cannot refuse: it announces trims that the next leader may lack. The log must not
-   * remove more for them, perhaps much later; lost-trims.ts handles what it has removed already.
-   */
-  followTerm(term: Term): void {
-    if (this.#announcedIn === null || this.#announcedIn === term) return;
-    this.#announcedIn = null;
-    this.#replica.stepLog(this.#replica.now, { kind: "forget-trims" });
-    this.reset();
-    this.#maybeTrim();
   }
 }
