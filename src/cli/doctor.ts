@@ -9,9 +9,11 @@ import { CLOSED, CLOSED_WITHOUT_TLS } from "../client/connection/connection-erro
 import { hasCertificate } from "../client/connection/credentials.ts";
 import { readCertificates } from "../client/connection/pem-certificates.ts";
 import { plural } from "../core/base/encoding/counts.ts";
+import { compareStalls, type GroupStall } from "../core/base/group-stalls.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
-import { type ClusterFinding, findingOf } from "../core/base/problems.ts";
+import { type ClusterFinding, findingOf, type ProblemCode } from "../core/base/problems.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import { describeStall } from "../terminal/notation/groups.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import {
@@ -158,11 +160,15 @@ async function ofGroups(
   const client = connectTo({ ...target, addresses: [leader.address] }, { timeoutMs: GROUPS_MS });
   try {
     const names: string[] = [];
-    for await (const { name, positions } of client.iterateGroups())
+    const stuck: { name: string; stall: GroupStall }[] = [];
+    for await (const { name, positions, stall } of client.iterateGroups()) {
       if (positions.some(expiredOf)) names.push(name);
-    const more = names.splice(GROUPS_NAMED_MAX).length;
-    if (more > 0) names.push(`${more} more`);
-    return names.length === 0 ? [] : [findingOf("offsets-expired", [], names.join(", "))];
+      if (stall?.isStuck) stuck.push({ name, stall });
+    }
+    const stalls = stuck
+      .sort((a, b) => compareStalls(a.stall, b.stall))
+      .map(({ name, stall }) => `${name} (${describeStall(stall)})`);
+    return [...nameGroups("group-stuck", stalls), ...nameGroups("offsets-expired", names)];
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     const isExplained =
@@ -173,6 +179,12 @@ async function ofGroups(
   } finally {
     client.destroy();
   }
+}
+
+function nameGroups(code: ProblemCode, all: readonly string[]): ClusterFinding[] {
+  const names = all.slice(0, GROUPS_NAMED_MAX);
+  if (all.length > names.length) names.push(`${all.length - names.length} more`);
+  return names.length === 0 ? [] : [findingOf(code, [], names.join(", "))];
 }
 
 function skipGroups(why: string): ClusterFinding[] {

@@ -10,11 +10,18 @@ import { CairnError } from "../client/errors.ts";
 import { ownerOf } from "../client/workers/retry-topics.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
 import { grouped, plural } from "../core/base/encoding/counts.ts";
+import { compareStalls } from "../core/base/group-stalls.ts";
 import { nullIf } from "../mirror/side.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import type { ResetPlan } from "../terminal/effects/reset-plan.ts";
 import { applyReset, planReset } from "../terminal/effects/resets.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import {
+  countWaiting,
+  describeStall,
+  listProcesses,
+  measureLag,
+} from "../terminal/notation/groups.ts";
 import { type PlaceInLog, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
 import { formatAsJson, printLines, printNote, printResult } from "../terminal/terminal.ts";
@@ -29,9 +36,6 @@ import {
   quoted,
 } from "./hints.ts";
 
-/** A lag in a retry topic of up to this many offsets is read, to count its records. */
-const COUNTED_OFFSETS_MAX = 200;
-
 /** A group whose positions in retry topics may have the number of retries that wait. */
 interface CountedGroup extends GroupDescription {
   readonly positions: readonly (GroupPosition & { readonly waiting?: number })[];
@@ -39,10 +43,25 @@ interface CountedGroup extends GroupDescription {
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
   await withLeader(flags, async (client) => {
-    const groups = client.iterateGroups();
-    if (flags.json === true) return printLines(formatAsJson(groups));
-    await printLines(await drawGroups(groups, (group) => countRetries(client, group)));
+    if (flags.json === true) return printLines(formatAsJson(listStuckFirst(client)));
+    await printLines(
+      await drawGroups(client.iterateGroups(), (group) => countRetries(client, group)),
+    );
   });
+}
+
+/** Goes through the groups twice, because all of them may not fit into memory. */
+async function* listStuckFirst(client: CairnClient): AsyncGenerator<GroupDescription> {
+  const stuck = await findStuck(client.iterateGroups());
+  yield* stuck;
+  const names = new Set(stuck.map(({ name }) => name));
+  for await (const group of client.iterateGroups()) if (!names.has(group.name)) yield group;
+}
+
+async function findStuck(groups: AsyncIterable<GroupDescription>): Promise<GroupDescription[]> {
+  const stuck: GroupDescription[] = [];
+  for await (const group of groups) if (group.stall?.isStuck) stuck.push(group);
+  return stuck.sort((a, b) => compareStalls(a.stall, b.stall));
 }
 
 export async function runGroupDescribe(name: string, flags: OutputFlags): Promise<void> {
@@ -56,19 +75,9 @@ async function printGroup(client: CairnClient, group: GroupDescription, flags: O
   await printResult(flags, group, lines);
 }
 
-/** Counts the retries that wait, because the marker of each one's transaction has an offset too. */
 async function countRetries(client: CairnClient, group: GroupDescription): Promise<CountedGroup> {
   const positions = await Array.fromAsync(group.positions, async (position) => {
-    const { topic, partition, endOffset } = position;
-    const behind = behindOf(position);
-    if (behind === 0 || behind > COUNTED_OFFSETS_MAX || parseRetryTopic(topic) === null)
-      return position;
-    const records = await readRetries(client, topic, {
-      partition,
-      from: endOffset - behind,
-      limit: behind,
-    });
-    return records === null ? position : { ...position, waiting: records.length };
+    return { ...position, waiting: await countWaiting(client, position) };
   });
   return { ...group, positions };
 }
@@ -202,26 +211,43 @@ export async function drawGroups(
   count = async (group: GroupDescription): Promise<CountedGroup> => group,
 ): Promise<readonly string[]> {
   const rows = await Array.fromAsync(groups, async (group) => {
-    const { name, members, positions } = await count(group);
+    const { name, positions, stall } = await count(group);
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);
     const expired = positions.reduce((sum, position) => sum + expiredOf(position), 0);
     const ending = expired === 0 ? "" : `, and ${grouped(expired)} deleted unread`;
-    return [name, members.length, positions.length, `${grouped(behind)}${ending}`];
+    const { length: members } = listProcesses(group);
+    return { stall, cells: [name, members, positions.length, `${grouped(behind)}${ending}`] };
   });
   if (rows.length === 0) return ["there are no consumer groups"];
-  return drawTable(["group", "members", "partitions", "behind"], rows);
+  rows.sort((a, b) => compareStalls(a.stall, b.stall));
+  const head = ["group", "members", "partitions", "behind"];
+  if (!rows[0]?.stall?.isStuck)
+    return drawTable(
+      head,
+      rows.map(({ cells }) => cells),
+    );
+  const lines = rows.map(({ stall, cells }) => [
+    ...cells,
+    stall?.isStuck ? describeStall(stall) : "",
+  ]);
+  return drawTable([...head, "stuck"], lines);
 }
 
 export function drawGroup(
-  { name, members, positions }: CountedGroup,
+  { name, members, positions, stall }: CountedGroup,
   flags: ClusterFlags = {},
 ): readonly string[] {
-  const count = plural(members.length, "member");
+  const count = plural(listProcesses({ name, members }).length, "member");
   const names = new Map(members.map(({ id, instance }) => [id, instance || id]));
   const rows = positions.map((position) => {
     const { topic, partition, offset, member } = position;
     const reader = names.get(member ?? "") ?? member ?? "none";
     return [topic, partition, offset ?? "none", grouped(behindOf(position)), reader];
+  });
+  const workers = members.flatMap(({ id, worker }) => {
+    if (worker === undefined || (worker.state === "running" && worker.error === "")) return [];
+    const error = worker.error === "" ? "" : `; last error: ${worker.error}`;
+    return `${names.get(id)}: ${worker.state}${error}`;
   });
   const warnings = positions.filter(expiredOf).map((position) => {
     const { topic, partition, offset, startOffset } = position;
@@ -231,7 +257,11 @@ export function drawGroup(
   });
   return [
     `${name}: ${count}`,
+    ...(stall === undefined
+      ? []
+      : [`${stall.isStuck ? "stuck" : "resting"}: ${describeStall(stall)}`]),
     ...drawTable(["topic", "partition", "next offset", "behind", "member"], rows),
+    ...workers,
     ...warnings,
   ];
 }
@@ -242,11 +272,6 @@ export function expiredOf({ offset, startOffset }: GroupPosition): number {
 }
 
 /** The retries that wait, if they were counted; else the offsets that the group has not passed. */
-function behindOf({
-  offset,
-  startOffset,
-  endOffset,
-  waiting,
-}: CountedGroup["positions"][number]): number {
-  return waiting ?? Math.max(0, endOffset - Math.max(offset ?? startOffset, startOffset));
+function behindOf(position: CountedGroup["positions"][number]): number {
+  return position.waiting ?? measureLag(position);
 }

@@ -17,6 +17,7 @@ export type {
   AdminChange as MembershipChange,
   TopicDescription,
 } from "../api/proto/rpc-messages.ts";
+export type { GroupStall, WorkerCondition } from "../core/base/group-stalls.ts";
 export type { AccessRule } from "../core/entries/access.ts";
 export type { TopicSettings } from "../core/entries/topics.ts";
 export type { AccessChanges, AccessList, AccessQuestion } from "./access.ts";

@@ -14,9 +14,11 @@ import {
 } from "../core/entries/topics.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
-import { applyReset, planReset } from "../terminal/effects/resets.ts";
+import { applyReset, planReset, predictReset } from "../terminal/effects/resets.ts";
+import { countWaiting, isOwnRetryTopic, listProcesses } from "../terminal/notation/groups.ts";
 import { placeOf } from "../terminal/notation/place.ts";
-import { lagOf, type Monitor } from "./monitor.ts";
+import { findKeyValue, predictAppend } from "./keys.ts";
+import { type Monitor, showStall } from "./monitor.ts";
 import { readPage } from "./record-pages.ts";
 import { downloadOf, recordAt } from "./record-reads.ts";
 import { detailsOf } from "./record-text.ts";
@@ -66,14 +68,17 @@ export function apiOf(monitor: Monitor): ConsoleApi {
     },
     async planReset({ name, topic, partition, to }) {
       await checkStopped(client, name);
-      return planReset(
+      const plan = await planReset(
         client,
         name,
         topic,
         withoutFlags(() => placeOf(`${to}`, Date.now())),
         partition,
       );
+      return { ...plan, warnings: await predictReset(client, plan) };
     },
+    keyValue: ({ topic, key }) => findKeyValue(client, topic, key),
+    effectsOfAppend: (record) => predictAppend(client, record),
     access: ({ search }) => accessOf(monitor, search),
   };
 }
@@ -129,10 +134,15 @@ function questionsOf(monitor: Monitor) {
     download: (request) => downloadOf(client, request),
     async group({ name }) {
       const [group] = await Promise.all([client.group(name).describe(), monitor.groups()]);
-      const positions = group.positions.map((position) => ({ ...position, lag: lagOf(position) }));
+      const positions = await Array.fromAsync(group.positions, async (position) => {
+        return { ...position, lag: await countWaiting(client, position, monitor.deniedTopics) };
+      });
+      const topics = [...new Set(positions.map(({ topic }) => topic))];
+      const isRetry = (topic: string) => Number(isOwnRetryTopic(name, topic));
       return {
-        members: group.members,
-        topics: [...new Set(positions.map(({ topic }) => topic))],
+        members: listProcesses(group),
+        stall: group.stall === undefined ? null : showStall(group.stall),
+        topics: topics.sort((a, b) => isRetry(a) - isRetry(b)),
         positions: listing(positions.sort((a, b) => b.lag - a.lag)),
         lag: monitor.lags.get(name) ?? [],
       };

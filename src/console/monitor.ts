@@ -6,7 +6,6 @@ import {
   type CairnClient,
   type ConnectOptions,
   connect,
-  type GroupPosition,
   type OffloadSizes,
   type ServerStatus,
   type TopicDescription,
@@ -14,8 +13,15 @@ import {
 import { Channel } from "../client/connection/channel.ts";
 import { helpersOf, type StateLookup } from "../client/groups/group-helpers.ts";
 import { kindOfLag } from "../core/base/dead-letters.ts";
-import { mergeFindings } from "../core/base/problems.ts";
+import { compareStalls, type GroupStall } from "../core/base/group-stalls.ts";
+import { type ClusterFinding, findingOf, mergeFindings } from "../core/base/problems.ts";
 import { isUnfinished } from "../core/entries/topics.ts";
+import {
+  countWaiting,
+  describeReason,
+  listProcesses,
+  measureLag,
+} from "../terminal/notation/groups.ts";
 import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 import type {
   ClusterDetails,
@@ -23,6 +29,7 @@ import type {
   LettersRow,
   MemberRow,
   Series,
+  StallRow,
   TopicOverview,
 } from "./view/model.ts";
 
@@ -53,6 +60,8 @@ export class Monitor {
     this.#members = (await this.client.status()).members;
   });
   #members: ServerStatus["members"] = [];
+  /** The retry topics that this user may not read. */
+  readonly deniedTopics: Set<string> = new Set();
   /** By topic id. */
   #sized: ReadonlyMap<number, TopicDescription> = new Map();
   /** The codes of the findings to leave out. */
@@ -131,7 +140,7 @@ export class Monitor {
     const problems = answers.flatMap((status) => [...problemsOfMember(status)]);
     return {
       members: members.map((member, at) => describeMember(member, statuses[at] ?? null)),
-      findings: mergeFindings([...problems, ...found]),
+      findings: mergeFindings([...findLostMajority(members, answers), ...problems, ...found]),
       limits: (answers.find(({ role }) => role === "leader") ?? answers[0])?.limits ?? null,
     };
   }
@@ -173,21 +182,29 @@ export class Monitor {
 
   async #groups(): Promise<readonly GroupRow[]> {
     const letters: LettersRow[] = [];
-    const rows: GroupRow[] = [];
-    for await (const { name, members, positions } of this.client.iterateGroups()) {
+    const found: { readonly row: GroupRow; readonly stall: GroupStall | undefined }[] = [];
+    for await (const group of this.client.iterateGroups()) {
+      const { name, positions, stall } = group;
       const only = (kind: ReturnType<typeof kindOfLag>) =>
         positions.filter(({ topic }) => kindOfLag(name, topic) === kind);
-      const retries = sum(only("retries"), lagOf);
       const dead = only("dead-letters");
-      if (dead[0] !== undefined) letters.push({ topic: dead[0].topic, waiting: sum(dead, lagOf) });
-      else
-        rows.push({
-          name,
-          members: members.length,
-          lag: sum(only("records"), lagOf),
-          ...(retries > 0 && { retries }),
-        });
+      if (dead[0] !== undefined) {
+        letters.push({ topic: dead[0].topic, waiting: sum(dead, measureLag) });
+        continue;
+      }
+      let retries = 0;
+      for (const position of only("retries"))
+        retries += await countWaiting(this.client, position, this.deniedTopics);
+      const row = {
+        name,
+        members: listProcesses(group).length,
+        lag: sum(only("records"), measureLag),
+        ...(retries > 0 && { retries }),
+        ...(stall && { stall: showStall(stall) }),
+      };
+      found.push({ row, stall });
     }
+    const rows = found.sort((a, b) => compareStalls(a.stall, b.stall)).map(({ row }) => row);
     this.letters = letters.filter(({ waiting }) => waiting > 0);
     this.lags = new Map(
       rows.map(({ name, lag }) => [name, extended(this.lags.get(name) ?? [], lag)]),
@@ -196,8 +213,21 @@ export class Monitor {
   }
 }
 
-export function lagOf({ offset, startOffset, endOffset }: GroupPosition): number {
-  return Math.max(0, endOffset - Math.max(startOffset, offset ?? 0));
+export function showStall(stall: GroupStall): StallRow {
+  const { topic, partition, sinceMs, isStuck } = stall;
+  return { topic, partition, sinceMs, isStuck, why: describeReason(stall) };
+}
+
+/** Voters that only the console cannot reach leave the others a leader. */
+function findLostMajority(
+  members: ServerStatus["members"],
+  answers: readonly ServerStatus[],
+): ClusterFinding[] {
+  const voters = members.filter(({ standing }) => standing === "voter").map(({ name }) => name);
+  const gone = voters.filter((name) => !answers.some((status) => status.name === name));
+  const isLeaderless = answers.length > 0 && answers.every(({ leader }) => leader === "");
+  const isLost = isLeaderless && gone.length > 0 && 2 * gone.length >= voters.length;
+  return isLost ? [findingOf("majority-lost", gone)] : [];
 }
 
 function describeMember(

@@ -6,7 +6,7 @@ import { startsOfLast } from "../client/reads/last-records.ts";
 import { parseDate } from "../core/base/encoding/utc.ts";
 import { type MergeStart, mapFewAtOnce, mergeByTime, SEARCHED_MAX } from "./record-merge.ts";
 import {
-  firstRecord,
+  findTime,
   PAGE_RECORDS,
   type RecordRun,
   readBackward,
@@ -80,7 +80,7 @@ class Pages {
     if (Number.isNaN(fromTime.getTime())) throw new Error(`"${from}" is not a time.`);
     return mapFewAtOnce(this.#chosen, async ({ partition, startOffset, endOffset }) => {
       if (startOffset === endOffset) return endOffset;
-      return (await firstRecord(this.#topic, { partition, fromTime }))?.offset ?? endOffset;
+      return findTime(this.#topic, { partition, startOffset, endOffset }, fromTime);
     });
   }
 

@@ -1,7 +1,14 @@
 // Reads records of one topic for the console. A record may have 100 MiB, so each read stops after a
 // number of bytes, and keeps only a short row of each record.
 
-import type { CairnClient, Topic, TopicReadOptions, TopicRecord } from "../client/client.ts";
+import type {
+  CairnClient,
+  PartitionBounds,
+  Topic,
+  TopicReadOptions,
+  TopicRecord,
+} from "../client/client.ts";
+import { earliestAppend } from "../terminal/notation/place.ts";
 import { jsonOf } from "../terminal/notation/record-json.ts";
 import type { RecordTest } from "./record-search.ts";
 import { rowOf, sizeOf } from "./record-text.ts";
@@ -96,7 +103,28 @@ export async function readBackward(
   return { found, stops, reachedMs, searched, bytes, isCut: end > startOffset };
 }
 
-export async function firstRecord(
+/**
+ * Finds the first record whose own time is `time` or later. The cluster finds only the time of the append,
+ * which after an import is much later.
+ */
+export async function findTime(
+  topic: Topic,
+  { partition, startOffset, endOffset }: PartitionBounds & { readonly partition: number },
+  time: Date,
+): Promise<number> {
+  const isReached = ({ timestampMs }: { timestampMs: number }) => timestampMs >= time.getTime();
+  const appended = (await firstRecord(topic, { partition, fromTime: time }))?.offset ?? endOffset;
+  // PERF: reads the earlier appends only if the last of them is dated ahead.
+  const quota = { recordsMax: 1, isWanted: () => true };
+  const [before] = (await readBackward(topic, { partition, startOffset }, appended, quota)).found;
+  const begin =
+    before && isReached(before.row) ? { fromTime: earliestAppend(time) } : { from: appended };
+  for await (const record of read(topic, { partition, ...begin }))
+    if (isReached(record)) return record.offset;
+  return endOffset;
+}
+
+async function firstRecord(
   topic: Topic,
   options: TopicReadOptions,
 ): Promise<TopicRecord | undefined> {

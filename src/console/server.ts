@@ -10,8 +10,8 @@ import { pipeline } from "node:stream/promises";
 import { listenOn } from "../adapters/sockets/listening.ts";
 import { closeIfUnread } from "../adapters/sockets/stalled-clients.ts";
 import type { ConnectOptions } from "../client/client.ts";
-import { describeError } from "../terminal/exit.ts";
 import { apiOf } from "./api.ts";
+import { explainError } from "./error-texts.ts";
 import { Monitor } from "./monitor.ts";
 import { CONTENT_POLICY, pageFiles } from "./page.ts";
 import type { ConsoleApi } from "./view/model.ts";
@@ -61,7 +61,10 @@ export async function serveConsole(
     };
     if (request.method !== "POST") send(files.get(request.url ?? "") ?? refusal(404, "Not found."));
     else if (!hasToken(request, token)) send(refusal(403, NO_TOKEN));
-    else answer(api, request).then(send, (error) => send(refusal(400, describeError(error))));
+    else
+      answer(api, request).then(send, async (error) =>
+        send(refusal(400, await explainError(monitor, error))),
+      );
   });
   return {
     url: `http://${hostInUrl(host)}:${bound}/#token=${token}`,

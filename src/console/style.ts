@@ -51,6 +51,7 @@ th, td { padding: 6px 8px; text-align: left; white-space: nowrap; border-bottom:
 th { position: sticky; top: 0; background: var(--card); }
 .wrap { white-space: normal; overflow-wrap: anywhere; }
 td > .wrap { display: block; min-width: 9ch; }
+td .stall { display: block; font-size: 13px; }
 .across { grid-column: 1 / -1; }
 mark { color: var(--bad); background: color-mix(in srgb, var(--bad) 14%, transparent); border-radius: 3px; }
 [role=alert] ~ .loading, [role=alert] ~ * .loading { display: none; }
@@ -126,15 +127,18 @@ dt { overflow-wrap: anywhere; }
 }
 @media (max-width: 760px) {
   th, td { padding-inline: 4px; }
-  .table { max-height: 75vh; }
-  .record button::after, .record.open button::after { content: none; }
-  .records:has(.state) th.key { width: 0; }
-  .records :is(th, td):is(.time, .size, .key, .error) { width: 0; padding: 0; font-size: 0; }
-  .records :is(.key, .error) * { display: none; }
-  .records th.partition { width: 40px; font-size: 0; }
-  .records th.partition::after { content: "Part." / ""; font-size: 14px; }
-  .records th.offset, .records:has(.state) th.offset { width: 72px; }
-  .records th.state { width: 90px; }
-  .record td.state { white-space: normal; }
+  /* A phone hides scroll bars, so a box that scrolls would give no sign of its other rows. */
+  .table, .records { max-height: none; }
+  .records thead { display: none; }
+  .records :is(table, tbody, .details, .details > td) { display: block; }
+  .record { display: flex; flex-wrap: wrap; gap: 0 8px; padding: 6px 4px; border-bottom: 1px solid var(--line); }
+  .record td { padding: 0; border: 0; }
+  .records:has(.state) td.time { width: auto; font-size: inherit; }
+  .record .partition::before { content: "Partition " / ""; color: var(--dim); }
+  .record .time { flex: 1 0 50%; text-align: right; }
+  .record :is(.size, .key:empty, .state:empty) { display: none; }
+  .record .key { flex: 0 1 auto; max-width: 100%; font-weight: 600; }
+  .record .value { flex: 1 0 50%; width: 0; }
+  .record .error { flex-basis: 100%; }
 }
 `;

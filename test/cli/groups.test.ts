@@ -38,3 +38,18 @@ test("a static member is shown by its instance", () => {
   const members = [{ id: "a1", instance: "billing-0", topics: [] }];
   expect(drawGroup({ ...group, members })[2]).toMatch(/ billing-0$/);
 });
+
+test("a stuck group comes first, with its reason, and a worker's second member is not counted", async () => {
+  const error = "Error: \u001b[2J";
+  const place = { topic: "orders", partition: 1, sinceMs: 0, transaction: "" };
+  const stall = { ...place, reason: "outage", isStuck: true, error } as const;
+  const second = { id: "a2", instance: "", topics: ["web.retry-0s.orders"] };
+  const stuck = { ...group, name: "web", members: [...group.members, second], stall };
+  const why =
+    "no progress in orders/1 since 1970-01-01T00:00:00Z; its worker waits for the end of an outage";
+  const [, first] = await drawGroups([group, stuck]);
+  expect(first).toMatch(/^web +1 /);
+  expect(first).toContain(why);
+  expect(first).not.toContain("\u001b");
+  expect(drawGroup(stuck).slice(0, 2)).toEqual(["web: 1 member", `stuck: ${why}: ${error}`]);
+});

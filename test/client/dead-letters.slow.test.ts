@@ -4,8 +4,8 @@ import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { CairnError, type RecordInput } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
-import { lagOf } from "../../src/console/monitor.ts";
 import { startCluster } from "../../src/exports/testing.ts";
+import { measureLag } from "../../src/terminal/notation/groups.ts";
 import { until } from "../until.ts";
 
 const cluster = await startCluster({ kafka: false, electionTimeoutMs: 1000 });
@@ -201,7 +201,7 @@ test("without the right to transactions, a worker warns once and still retries",
 test("the lag of NAME.waiting counts the letters that wait", async () => {
   const name = `${dead}-new`;
   const waiting = async () =>
-    (await client.group(`${name}.waiting`).describe()).positions.map(lagOf);
+    (await client.group(`${name}.waiting`).describe()).positions.map(measureLag);
   await client
     .topic(jobs)
     .append([{ value: "a" }, { value: "b" }, { value: "c" }], { partition: 0 });
@@ -269,7 +269,9 @@ test("a limit leaves the other letters waiting, except for duplicates of the rep
       duplicates: 3,
       left: 3,
     });
-  expect((await client.group(`${dead}.waiting`).describe()).positions.map(lagOf)).toEqual([2, 1]);
+  expect((await client.group(`${dead}.waiting`).describe()).positions.map(measureLag)).toEqual([
+    2, 1,
+  ]);
   expect(
     await client.replayDeadLetters(dead, { ...ALL, limit: 2, skipRefused: true }),
   ).toMatchObject({

@@ -245,16 +245,11 @@ groups:
           summary: "The consumer group {{ $labels.group }} falls behind in {{ $labels.topic }}"
           what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
       - alert: CairnGroupStuck
-        # Any lag counts, if it never falls. A group without members may rest.
-        expr: >-
-          max by (cairn_cluster, group, topic) (last_over_time(cairn_group_behind_records{job="cairn"}[2m])) > 0
-          and resets(max by (cairn_cluster, group, topic) (last_over_time(cairn_group_behind_records{job="cairn"}[2m]))[10m:15s]) == 0
-          and on (cairn_cluster, group) max_over_time(cairn_group_members{job="cairn"}[10m]) > 0
-        for: 30m
+        expr: max by (cairn_cluster, group, topic, reason) (last_over_time(cairn_group_stuck_seconds{job="cairn"}[2m])) > 900
         labels: { severity: warning }
         annotations:
-          summary: "The lag of the running group {{ $labels.group }} in {{ $labels.topic }} does not fall"
-          what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
+          summary: "The group {{ $labels.group }} has made no progress in {{ $labels.topic }} for 15 minutes: {{ $labels.reason }}"
+          what_to_do: "cairn groups describe shows the worker's last error, or the transaction that holds it back."
       - alert: CairnRetriesOverdue
         expr: max by (cairn_cluster, topic) (last_over_time(cairn_group_overdue_retries{job="cairn"}[2m])) > 0
         for: 15m

@@ -365,7 +365,12 @@ function showGroup(
 ): GroupSummary {
   return {
     ...group,
-    members: members.map((member) => ({ ...member, instance: member.instance ?? "" })),
+    members: members.map((member) => ({
+      ...member,
+      instance: member.instance ?? "",
+      worker: member.worker ?? null,
+    })),
+    stall: group.stall ?? null,
     offsets,
     changedMs: timestamp,
   };

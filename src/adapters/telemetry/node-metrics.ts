@@ -163,6 +163,7 @@ export class NodeMetrics {
     ] as const;
     const offloaded = "cairn_topic_offloaded_bytes";
     const overdue = "cairn_group_overdue_retries";
+    const stuck = "cairn_group_stuck_seconds";
     // Deleted topics and groups are not shown.
     for (const name of [
       "cairn_topic_records",
@@ -171,6 +172,7 @@ export class NodeMetrics {
       behind,
       retries,
       overdue,
+      stuck,
       letters,
     ])
       this.#gauges.get(name)?.reset();
@@ -201,6 +203,12 @@ export class NodeMetrics {
     }
     for (const group of groups) {
       this.#set(members, group.members, { group: group.name });
+      if (group.stall?.isStuck) {
+        // A worker's error may quote a record, so it is no label.
+        const { topic, reason, sinceMs } = group.stall;
+        const seconds = Math.max(0, Date.now() - sinceMs) / 1000;
+        this.#set(stuck, seconds, { group: group.name, topic, reason });
+      }
       for (const [topic, count] of group.behind) {
         const kind = kindOfLag(group.name, topic);
         if (kind === "dead-letters") this.#set(letters, count, { topic });
@@ -326,6 +334,10 @@ const GAUGES = {
   cairn_group_behind_records: [
     "Records of a topic that a consumer group has not processed; on the leader only.",
     ["group", "topic"],
+  ],
+  cairn_group_stuck_seconds: [
+    "How long a stuck group has made no progress, as cairn groups shows it; on the leader only.",
+    ["group", "topic", "reason"],
   ],
   cairn_group_waiting_retries: [
     "Offsets in a retry topic that a group has not passed, up to two for each retry; on the leader only.",

@@ -45,6 +45,11 @@ export function addTopics(root: Command): void {
   add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
     (await module()).runTopicDescribe(name, flags),
   );
+  const got = "Print the latest value of a key; fail if it has none. It reads the whole topic.";
+  add("get <NAME> <KEY>", got, "get prices plum", "the record as one JSON object").action(
+    async (name, key, flags) =>
+      (await import("../records/key-value.ts")).runKeyValue(name, key, flags),
+  );
   const configured =
     "Change settings of a topic, or add partitions. A setting without a flag stays as it is.";
   withSettings(add("configure <NAME>", configured, "configure orders --partitions 6"))
@@ -54,6 +59,10 @@ export function addTopics(root: Command): void {
   add("delete <NAME>", "Delete a topic with all its records.", "delete orders")
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runTopicDelete(name, flags));
+  addLetterCommands(add);
+}
+
+function addLetterCommands(add: ReturnType<typeof adderTo>): void {
   const replayed = "Return the dead letters of a topic to the groups that failed, each once.";
   const allowTopic = [
     "--allow-topic <NAME>",
@@ -144,11 +153,11 @@ export function addGroups(root: Command): void {
     .notes("Example:\n  cairn groups describe billing");
   const module = () => import("../groups.ts");
   const add = adderTo(groups);
-  const listed = "List the consumer groups, and how many offsets they are behind.";
+  const listed = "List the consumer groups, stuck ones first, and how far they are behind.";
   add("list", listed, "list", "one JSON object per group").action(async (flags) =>
     (await module()).runGroupList(flags),
   );
-  const described = "Show the members of a group, and where it is in each partition.";
+  const described = "Show the members of a group, its offsets, and why it is stuck.";
   add("describe <NAME>", described, "describe billing").action(async (name, flags) =>
     (await module()).runGroupDescribe(name, flags),
   );

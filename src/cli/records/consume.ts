@@ -18,7 +18,7 @@ import { grouped } from "../../core/base/encoding/counts.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { type PlaceInLog, placeOf } from "../../terminal/notation/place.ts";
+import { earliestAppend, type PlaceInLog, placeOf } from "../../terminal/notation/place.ts";
 import { Output, ProgressBar, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import {
@@ -37,13 +37,7 @@ import {
   type Formatter,
   formatterOf,
 } from "./record-output.ts";
-import {
-  earliestAppend,
-  parseUntil,
-  type SelectionEnd,
-  select,
-  skipsRecords,
-} from "./selection.ts";
+import { parseUntil, type SelectionEnd, select, skipsRecords } from "./selection.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags, ConfirmFlags {
   /** See `placeOf`. Absent: the first record. */

@@ -5,9 +5,6 @@ import type { ReadRecord } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type PlaceInLog, placeOf } from "../../terminal/notation/place.ts";
 
-/** How far a record's timestamp may be ahead of its append. By default, Kafka's producers are refused beyond this. */
-const AHEAD_MS_MAX = 3_600_000;
-
 /** The exclusive end of the output. */
 export type SelectionEnd = Exclude<PlaceInLog, "begin">;
 
@@ -17,11 +14,6 @@ export function parseUntil(text: string, from: PlaceInLog, nowMs: number): Selec
   if (until === "begin" || (areAlike && until < from))
     throw new CommandError(`--until: ${text} is before the first record to read`, EXIT.usage);
   return until;
-}
-
-/** The earliest append of a record whose own time is `time` or later. */
-export function earliestAppend(time: Date): Date {
-  return new Date(Math.max(0, time.getTime() - AHEAD_MS_MAX));
 }
 
 export function isBefore({ offset, timestampMs }: ReadRecord, until: SelectionEnd | null): boolean {

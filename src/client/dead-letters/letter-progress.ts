@@ -1,9 +1,9 @@
 // Which dead letters of a topic still wait. A compacted topic, NAME.replayed, has the next offset of
-// each partition, and the letters beyond it that were retried or discarded singly.
+// each partition, and the letters beyond it that were retried singly. It also keeps the discarded letters
+// until they are trimmed, so that all others before that offset are known to be replayed.
 
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { PROGRESS_SUFFIX } from "../../core/base/dead-letters.ts";
-import type { RecordInput } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
 import type { GroupClient } from "../groups/remote-group.ts";
 import { headerTexts } from "../reads/reader.ts";
@@ -15,6 +15,13 @@ export interface LetterPlace {
 
 /** What was done with a single letter. */
 export type LetterOutcome = "replayed" | "discarded";
+
+/** A record of the topic of progress. */
+interface ProgressChange {
+  readonly key: string;
+  readonly value: string | null;
+  readonly headers?: readonly { readonly name: string; readonly value: string }[];
+}
 
 const OUTCOME_HEADER = "cairn-outcome";
 const TOMBSTONES_MAX = 1000;
@@ -82,19 +89,21 @@ export class LetterProgress {
     const end = await topic.checkTail(place);
     for await (const record of topic.read({ ...place, from: this.end, ifTrimmed: "earliest" })) {
       const key = Buffer.from(record.key ?? []).toString();
-      this.apply([{ key, value: record.text() }]);
+      this.#set(key, record.text(), headerTexts(record)[OUTCOME_HEADER]);
       this.#isMirrored ||= record.createdMs !== undefined;
-      const outcome = headerTexts(record)[OUTCOME_HEADER];
-      if (outcome === "replayed" || outcome === "discarded") this.#outcomes.set(key, outcome);
     }
     this.end = end;
   }
 
-  apply(changes: readonly RecordInput[]): void {
-    for (const { key, value } of changes) {
-      if (value === null || value === "") this.#values.delete(`${key}`);
-      else this.#values.set(`${key}`, Number(value));
-    }
+  apply(changes: readonly ProgressChange[]): void {
+    for (const { key, value, headers } of changes) this.#set(key, value ?? "", headers?.[0]?.value);
+  }
+
+  #set(key: string, value: string, outcome: string | undefined): void {
+    if (value === "") this.#values.delete(key);
+    else this.#values.set(key, Number(value));
+    if (outcome === "replayed" || outcome === "discarded") this.#outcomes.set(key, outcome);
+    else if (value !== "") this.#outcomes.delete(key);
   }
 
   /** Keys begin with the id of the letters' topic, so one that is created again begins anew. */
@@ -110,12 +119,16 @@ export class LetterProgress {
     return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
   }
 
-  /**
-   * Returns the outcome of a letter that was retried or discarded singly. It is known until its key is
-   * compacted away.
-   */
+  /** Returns the outcome of a letter that no longer waits, if that is known. */
   findOutcome({ partition, offset }: LetterPlace): LetterOutcome | undefined {
-    return this.#outcomes.get(this.keyOf(partition, offset));
+    const own = this.#outcomes.get(this.keyOf(partition, offset));
+    return own ?? (offset < this.nextOf(partition) ? this.#findUsualOutcome(partition) : undefined);
+  }
+
+  /** OLD DATA 0.8: its replays forget the discarded letters that they pass, and write no outcome. */
+  #findUsualOutcome(partition: number): LetterOutcome | undefined {
+    const key = this.keyOf(partition);
+    return this.#values.has(key) ? this.#outcomes.get(key) : "replayed";
   }
 
   /**
@@ -125,18 +138,25 @@ export class LetterProgress {
   changesFor(
     places: readonly LetterPlace[],
     isSingly: boolean,
-    outcome?: LetterOutcome,
-  ): RecordInput[] {
+    outcome: LetterOutcome,
+  ): ProgressChange[] {
     const last = places.at(-1) as LetterPlace;
     const { partition } = last;
     const first = isSingly ? this.#firstOf(partition) : last.offset + 1;
-    const obsolete = this.#singlesOf(partition).filter((each) => each < first);
+    const start = this.letters.partitions[partition]?.startOffset ?? 0;
+    const isKept = (offset: number) =>
+      offset >= start && this.#outcomes.get(this.keyOf(partition, offset)) === "discarded";
+    const obsolete = this.#singlesOf(partition).filter((each) => each < first && !isKept(each));
+    const change = (key: string, offset: number, value: LetterOutcome | undefined) => {
+      const headers = value && { headers: [{ name: OUTCOME_HEADER, value }] };
+      return { key, value: `${offset + 1}`, ...headers };
+    };
+    const singles = isSingly || outcome === "discarded" ? places : [];
     return [
-      ...(isSingly ? places : [last]).map(({ offset }) => ({
-        key: this.keyOf(partition, isSingly ? offset : undefined),
-        value: `${offset + 1}`,
-        ...(outcome && { headers: [{ name: OUTCOME_HEADER, value: outcome }] }),
-      })),
+      ...singles.map(({ offset }) => change(this.keyOf(partition, offset), offset, outcome)),
+      ...(isSingly
+        ? []
+        : [change(this.keyOf(partition), last.offset, this.#findUsualOutcome(partition))]),
       ...obsolete
         .slice(0, TOMBSTONES_MAX)
         .map((each) => ({ key: this.keyOf(partition, each), value: null })),

@@ -37,7 +37,7 @@ import {
   originOf,
   restored,
 } from "./letter-headers.ts";
-import { type LetterPlace, LetterProgress } from "./letter-progress.ts";
+import { type LetterOutcome, type LetterPlace, LetterProgress } from "./letter-progress.ts";
 
 /** The options of `replayDeadLetters`. */
 export interface ReplayOptions {
@@ -132,7 +132,9 @@ const OPTIONS = {
   retryDeadLetter: ["offset", "partition", "allGroups", "to", "group", "allowTopics"],
   discardDeadLetter: ["offset", "partition"],
 } as const;
-const TO_ALL = "allGroups: true or --all-groups appends it to its source, for every reader";
+/** How errors name the option. The console has another name for it. */
+export const ALL_GROUPS = "allGroups: true or --all-groups";
+const TO_ALL = `${ALL_GROUPS} appends it to its source, for every reader`;
 const CHUNK_RECORDS_MAX = 500;
 const CHUNK_BYTES_MAX = 1024 * 1024;
 /** A replay that is killed holds back the readers of its target for this long. */
@@ -276,7 +278,11 @@ export class Replay {
     }
     let isSettled = false;
     while (!isSettled && this.#progress.isWaiting(record))
-      isSettled = await this.#commit([record], appended);
+      isSettled = await this.#commit(
+        [record],
+        appended,
+        appended.length > 0 ? "replayed" : "discarded",
+      );
     await updateCount(this.#client, this.#name, this.#until);
     return isSettled;
   }
@@ -402,7 +408,7 @@ export class Replay {
         );
       if (!this.#skipsRefused || error.code === "change-refused")
         throw this.#refusal(record, error);
-      if (!(await this.#commit(records, []))) return false;
+      if (!(await this.#commit(records, [], "discarded"))) return false;
       this.#refused++;
       this.#tried += fresh.length;
       return true;
@@ -507,7 +513,11 @@ export class Replay {
   }
 
   /** Appends the letters and stores that `settled` wait no more. False if another replay was faster. */
-  async #commit(settled: readonly LetterPlace[], letters: readonly Letter[]): Promise<boolean> {
+  async #commit(
+    settled: readonly LetterPlace[],
+    letters: readonly Letter[],
+    outcome: LetterOutcome = "replayed",
+  ): Promise<boolean> {
     if (this.#isDry) return true;
     const progress = this.#progress;
     await progress.read();
@@ -516,12 +526,7 @@ export class Replay {
     const isDefault = letters[0]?.topic === DEFAULT_TOPIC;
     if (isDefault) for (const { record } of letters) await this.#appendToDefault(record, isSingle);
     const hasLeft = settled.some(({ partition }) => this.#left.has(partition));
-    const outcome = letters.length > 0 ? "replayed" : "discarded";
-    const changes = progress.changesFor(
-      settled,
-      isSingle || hasLeft,
-      isSingle ? outcome : undefined,
-    );
+    const changes = progress.changesFor(settled, isSingle || hasLeft, outcome);
     const condition = { partition: 0, expectedEndOffset: progress.end };
     const mebibytes = letters.reduce((sum, { record }) => sum + record.value.length, 0) >> 20;
     const timeoutMs = TIMEOUT_MS + 1000 * mebibytes;

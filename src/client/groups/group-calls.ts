@@ -1,7 +1,9 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
+import { hostname } from "node:os";
 import type { GroupSummary } from "../../api/proto/generated/messages.ts";
 import { parseRetryTopic } from "../../core/base/dead-letters.ts";
+import type { GroupStall, WorkerCondition } from "../../core/base/group-stalls.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { stopperOf } from "../abort-signals.ts";
 import {
@@ -45,6 +47,7 @@ import {
 } from "./group-consumer.ts";
 import type { GroupHelpers } from "./group-helpers.ts";
 import { GroupParticipant } from "./group-member.ts";
+import type { MemberTerms } from "./group-session.ts";
 import type { MemberClock } from "./member-ports.ts";
 import {
   type GroupClient,
@@ -102,7 +105,7 @@ export class ConsumerGroup {
     const loop = new ClosableLoop(this.#client.tasks);
     const begin = (left: AbortSignal) => {
       const signal = loop.begin(left);
-      const given = { ...options, signal };
+      const given = { ...this.#withPrefix(options), signal };
       const calls = new RemoteGroup(this.#client, this.name, "consume", given);
       if (!Array.isArray(topics)) throw wrong("consume: topics", "a list", topics);
       const { names, decoders } = sourcesOf("consume: topics", topics);
@@ -180,7 +183,7 @@ export class ConsumerGroup {
     // Its letters would be retried for ever.
     if (deadLetter !== undefined && parseRetryTopic(deadLetter) !== null)
       throw wrong("work: deadLetter", "a topic that is no retry topic", deadLetter);
-    const { recordsMax, ...terms } = termsOf("work", group, names, options);
+    const { recordsMax, ...terms } = termsOf("work", group, names, this.#withPrefix(options));
     const calls = new RemoteGroup(this.#client, group, "work", options);
     const clock = memberClock(this.#client.time);
     const { signal } = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn, stop);
@@ -217,18 +220,18 @@ export class ConsumerGroup {
       emitWarning: (code, what) => calls.emitWarning(code, what),
     });
     const ended = worker.run();
-    const join = (subscribed: readonly string[], instance: string | null) => {
-      const own = { ...terms, commitIntervalMs, topics: subscribed, instance };
+    const join = (subscribed: readonly string[], given: Partial<MemberTerms>) => {
+      const own = { ...terms, commitIntervalMs, topics: subscribed, ...given };
       const member = new GroupParticipant(calls, clock, own);
       endAtClose(client, member, ended);
       worker.add(member);
       return member;
     };
-    const member = join([...names, ...(calls.retryTopics ?? [])], terms.instance);
+    const member = join([...names, ...(calls.retryTopics ?? [])], { report: () => status.report });
     status.isReady = () => member.isReady && !signal.aborted;
     void retries?.watch(names, (added) => {
       calls.retryTopics = [...(calls.retryTopics ?? []), ...added];
-      join(added, null);
+      join(added, { instance: null });
     });
     void counter?.watch(signal);
     const closed = Promise.allSettled([ended])
@@ -237,6 +240,13 @@ export class ConsumerGroup {
     // Never in the simulator, whose processes share the module that handles signals.
     const isUnattended = !options.signal && !options.stopOn && !client.time.isSimulated;
     await (isUnattended ? stopBeforeExit(stop, closed) : closed);
+  }
+
+  /** Lets an operator tell which process a member is. Simulated runs must not depend on their machine. */
+  #withPrefix(options: ConsumeOptions): ConsumeOptions {
+    if (this.#client.time.isSimulated) return options;
+    const memberPrefix = options?.memberPrefix ?? `${hostname().slice(0, 64)}-${process.pid}-`;
+    return { ...options, memberPrefix };
   }
 
   /** A group waits for topics that do not exist yet, which may be a typing error. */
@@ -459,7 +469,11 @@ export interface GroupDescription {
     /** The name of a static member; empty for others. */
     readonly instance: string;
     readonly topics: readonly string[];
+    /** What a worker has last reported. Absent for other members. */
+    readonly worker?: WorkerCondition;
   }[];
+  /** Absent unless a partition with lag makes no progress. */
+  readonly stall?: GroupStall;
   /** All partitions of the group's topics. */
   readonly positions: readonly GroupPosition[];
 }
@@ -517,7 +531,7 @@ function ifDeleted(error: unknown): undefined {
 }
 
 /** A group with what its pages have said so far. */
-interface GatheredGroup extends Pick<GroupSummary, "name" | "members"> {
+interface GatheredGroup extends Pick<GroupSummary, "name" | "members" | "stall"> {
   /** By topic and partition. */
   readonly offsets: Map<string, number[]>;
 }
@@ -527,7 +541,7 @@ function gatherGroup(part: GroupSummary, before: GatheredGroup | undefined): Gat
   for (const topic of part.topics) offsets.getOrInsert(topic, []);
   for (const { partition: place, offset } of part.offsets)
     if (place !== null) offsets.getOrInsert(place.topic, [])[place.partition] = offset;
-  return { name: part.name, members: part.members, offsets };
+  return { name: part.name, members: part.members, stall: part.stall, offsets };
 }
 
 function describeGroup(group: GatheredGroup, bounds: BoundsByTopic): GroupDescription {
@@ -541,6 +555,9 @@ function describeGroup(group: GatheredGroup, bounds: BoundsByTopic): GroupDescri
       return { topic, partition, offset, member, startOffset, endOffset };
     }),
   );
-  const members = group.members.map(({ id, instance, topics }) => ({ id, instance, topics }));
-  return { name: group.name, members, positions };
+  const members = group.members.map(({ id, instance, topics, worker }) => {
+    return { id, instance, topics, ...(worker && { worker: worker as WorkerCondition }) };
+  });
+  const stall = group.stall && { stall: group.stall as GroupStall };
+  return { name: group.name, members, positions, ...stall };
 }

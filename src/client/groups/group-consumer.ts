@@ -19,7 +19,7 @@ export interface ConsumeOptions {
    * a name that changes, such as that of a Deployment's pod. Default: none.
    */
   readonly instance?: string | undefined;
-  /** Begins the id of this member, which `cairn groups describe` shows. Default: none. */
+  /** Begins the id of this member, which `cairn groups describe` shows. Default: the host's name and the process id. */
   readonly memberPrefix?: string | undefined;
   /** A process that sends nothing for this long loses its partitions. Default 30,000. */
   readonly sessionTimeoutMs?: number | undefined;

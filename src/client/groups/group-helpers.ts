@@ -148,6 +148,15 @@ export class GroupHelpers {
     for (const effect of effects) this.warn(effect);
   }
 
+  /** Returns the warnings of `reset`. */
+  predictReset(
+    name: string,
+    topic: string,
+    next: readonly (number | undefined)[],
+  ): Promise<string[]> {
+    return orElse(this.#effectsOfReset(name, topic, next, {}), []);
+  }
+
   async #effectsOfReset(
     name: string,
     topic: string,

@@ -2,6 +2,7 @@
 // it may work. The lease runs from when an answered request was sent, so it ends before the server
 // gives the partitions to others.
 
+import type { WorkerCondition } from "../../core/base/group-stalls.ts";
 import { isAborted } from "../abort-signals.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { GroupShare, type ShareChange } from "./group-share.ts";
@@ -25,6 +26,8 @@ export interface MemberTerms {
   readonly isWorker: boolean;
   /** The pause after a commit, unless something waits for the next one. */
   readonly commitIntervalMs?: number;
+  /** What a worker says about itself in each heartbeat. */
+  readonly report?: () => WorkerCondition;
 }
 
 export interface SessionListener {
@@ -130,8 +133,10 @@ export class GroupSession {
     this.#wake();
     await this.#isEnded;
     // A static member keeps its partitions while it restarts.
-    if (this.#id.instance === null)
-      await this.#calls.leave(this.#id, signal).catch(() => undefined);
+    if (this.#id.instance !== null) return;
+    const report = this.#terms.report?.();
+    const farewell = report?.state === "stopped" ? { worker: report } : {};
+    await this.#calls.leave({ ...this.#id, ...farewell }, signal).catch(() => undefined);
   }
 
   /** After a failed call: warns and pauses if it may be made again, else reports the failure. */
@@ -174,7 +179,9 @@ export class GroupSession {
     const mostMs = this.#terms.isWorker && !this.#isAccepted ? FIRST_WAIT_MS : Infinity;
     const waitMs = Math.max(0, Math.min(mostMs, Math.floor(leftMs / 4)));
     this.#isUrgent = false;
-    return this.#calls.heartbeat({ ...this.#id, generation, version, released, waitMs }, signal);
+    const call = { ...this.#id, generation, version, released, waitMs };
+    const worker = this.#terms.report?.();
+    return this.#calls.heartbeat(worker ? { ...call, worker } : call, signal);
   }
 
   #accept(answer: OwnedPartitions, until: number): void {

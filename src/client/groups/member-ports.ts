@@ -1,5 +1,6 @@
 // What a member of a consumer group needs from outside: calls, a reader and a clock.
 
+import type { WorkerCondition } from "../../core/base/group-stalls.ts";
 import type { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 
@@ -61,10 +62,14 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
       readonly version: number;
       readonly released: readonly number[];
       readonly waitMs: number;
+      readonly worker?: WorkerCondition | undefined;
     },
     signal: AbortSignal,
   ): Promise<OwnedPartitions>;
-  leave(call: GroupMemberId, signal: AbortSignal): Promise<void>;
+  leave(
+    call: GroupMemberId & { readonly worker?: WorkerCondition | undefined },
+    signal: AbortSignal,
+  ): Promise<void>;
   /** `offsets` are those that the group reads next, by the partition's id. */
   commit(
     call: GroupMemberId & {

@@ -260,6 +260,7 @@ export class Attempts {
 
   #finished({ runner, offset, counts }: Attempt, outcome: Outcome = "finished"): Outcome {
     this.#parts.dependencies.release(counts);
+    this.#parts.status.recordFinished(counts);
     this.#retryCounts.get(runner.place.id)?.delete(offset);
     return outcome;
   }
@@ -289,6 +290,7 @@ export class Attempts {
       return "left";
     }
     const { error } = failure;
+    status.recordFailed(counts, error, delivery.topic);
     const later = findRetryLater(error);
     if (later !== undefined) {
       dependencies.release(counts);

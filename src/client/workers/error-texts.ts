@@ -11,6 +11,11 @@ export function errorText(error: unknown): string {
   return cut(describe(error), BYTES_MAX.error);
 }
 
+/** An error with its causes, because "fetch failed" alone names nothing. */
+export function summarizeError(error: unknown, bytesMax: number): string {
+  return cut([error, ...causesOf(error)].map(describe).join("; caused by "), bytesMax);
+}
+
 /** The causes of an error, and the parts of an AggregateError, one after the other. */
 export function causesText(error: unknown): string | undefined {
   return joined(causesOf(error).map(describe), "\n", BYTES_MAX.causes);

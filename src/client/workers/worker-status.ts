@@ -2,6 +2,8 @@
 // metrics of OpenTelemetry, if the program has an SDK.
 
 import { type Attributes, type Counter, metrics, type UpDownCounter } from "@opentelemetry/api";
+import { REPORTED_ERROR_LENGTH_MAX, type WorkerCondition } from "../../core/base/group-stalls.ts";
+import { summarizeError } from "./error-texts.ts";
 import type { Outage } from "./outage-watch.ts";
 
 /**
@@ -33,6 +35,10 @@ export class WorkerStatus {
   readonly #byOutcome: Readonly<Record<keyof WorkerCounts, Attributes>>;
   #state: WorkerState = "running";
   #isPaused = false;
+  #hasFailed = false;
+  #lastError: { readonly error: unknown; readonly topic: string } | null = null;
+  /** The record of the last error, until it is finished. */
+  #failing: object | null = null;
   /** An error may name an outage, and counting may find one. */
   readonly #outages: Record<"named" | "counted", Outage | null> = { named: null, counted: null };
 
@@ -66,6 +72,33 @@ export class WorkerStatus {
   count(outcome: keyof WorkerCounts): void {
     this.#counts[outcome]++;
     this.#outcomes.add(1, this.#byOutcome[outcome]);
+  }
+
+  /** What the worker tells its group's leader. */
+  get report(): WorkerCondition {
+    const usual = this.#state === "running" && this.#failing !== null ? "retrying" : this.#state;
+    const last = this.#lastError;
+    return {
+      state: this.#hasFailed ? "stopped" : usual,
+      error: last === null ? "" : summarizeError(last.error, REPORTED_ERROR_LENGTH_MAX),
+      errorTopic: last?.topic ?? "",
+    };
+  }
+
+  recordFailed(record: object, error: unknown, topic: string): void {
+    this.#lastError = { error, topic };
+    this.#failing = record;
+  }
+
+  recordFinished(record: object): void {
+    if (this.#failing === record) this.#failing = null;
+  }
+
+  /** An error ends the worker. Its text is sent only if it concerns a record, whose topic says who may see it. */
+  workerFailed(error: unknown): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    if (this.#lastError?.error !== error) this.#lastError = null;
   }
 
   setPaused(isPaused: boolean): void {

@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 
 import { callOnce } from "./calls.ts";
 import { WaitingLetters } from "./dead-letters.tsx";
+import { Stall } from "./group.tsx";
 import type { ClusterDetails, GroupRow, MemberRow, SizedTopicRow } from "./model.ts";
 import { Plot } from "./plot.tsx";
 import { usePolled } from "./polling.tsx";
@@ -152,7 +153,12 @@ function Groups(): VNode {
         rows={groups?.rows}
         total={groups?.total}
         columns={{
-          Name: ({ name }) => <Link to="groups" name={name} />,
+          Name: ({ name, stall }) => (
+            <div>
+              <Link to="groups" name={name} />
+              {stall !== undefined && <Stall stall={stall} />}
+            </div>
+          ),
           Members: ({ members }) => members,
           "Lag in offsets": ({ lag }) => lag,
           ...(groups?.rows.some(({ retries }) => retries) && {

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 
 import { call } from "./calls.ts";
-import type { KnownLetter, Replayed } from "./model.ts";
+import type { KnownLetter, Replayed, ReplayRequest } from "./model.ts";
 import { usePolled } from "./polling.tsx";
 import { ask, asWarnings } from "./text.tsx";
 import { Action, counted, Form, type FormFields, Link, numberOf, Table } from "./widgets.tsx";
@@ -74,10 +74,11 @@ export function Replay({ topic }: { topic: string }): VNode {
     };
     const { id, before, warnings, ...plan } = await call("planReplay", request);
     const [planned, allowTopics] = [stepsOf(plan), Object.keys(plan.replayed)];
-    if (planned.length === 0) return "There are no new dead letters.";
+    if (stepsOf({ ...plan, left: 0 }).length === 0) return describeNothing(request, plan.left ?? 0);
     if (!ask(...asWarnings(warnings), `Replay the dead letters of ${topic}?`, planned)) return "";
-    const done = stepsOf(await call("replay", { ...request, id, before, allowTopics }));
-    return done.length === 0 ? "Another replay was faster." : `Replayed: ${done.join(", ")}.`;
+    const done = await call("replay", { ...request, id, before, allowTopics });
+    if (stepsOf({ ...done, left: 0 }).length === 0) return "Another replay was faster.";
+    return `Replayed: ${stepsOf(done).join(", ")}.`;
   };
   return (
     <section>
@@ -105,6 +106,13 @@ export function Replay({ topic }: { topic: string }): VNode {
       </Form>
     </section>
   );
+}
+
+function describeNothing({ group, to }: ReplayRequest, left: number): string {
+  if (group !== "") return `The group ${group} has no waiting letters here.`;
+  return left === 0
+    ? "There are no new dead letters."
+    : `None of the waiting letters belongs in ${to}.`;
 }
 
 function stepsOf({ replayed, duplicates, refused, left }: Replayed): readonly string[] {

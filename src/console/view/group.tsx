@@ -4,10 +4,24 @@ import type { VNode } from "preact";
 
 import { call } from "./calls.ts";
 import { requireTime, timeText } from "./links.ts";
+import type { GroupDetails, StallRow } from "./model.ts";
 import { Plot } from "./plot.tsx";
 import { usePolled } from "./polling.tsx";
-import { ask, asWarnings } from "./text.tsx";
+import { ask, asWarnings, Text } from "./text.tsx";
 import { Action, Form, type FormFields, Link, Name, numberOf, Offset, Table } from "./widgets.tsx";
+
+type Member = GroupDetails["members"][number];
+
+export function Stall({ stall }: { stall: StallRow }): VNode {
+  const { topic, partition, sinceMs, isStuck, why } = stall;
+  const since = timeText(sinceMs).replace(/\.\d+$/, "");
+  return (
+    <span class={isStuck ? "stall bad wrap" : "stall dim wrap"}>
+      <strong>{isStuck ? "Stuck" : "Resting"}:</strong>{" "}
+      <Text text={`no progress in ${topic}/${partition} since ${since}; ${why}`} />
+    </span>
+  );
+}
 
 export function Group({ name }: { name: string }): VNode {
   const [group, notice] = usePolled("group", { name });
@@ -28,6 +42,11 @@ export function Group({ name }: { name: string }): VNode {
   return (
     <>
       {notice}
+      {group.stall !== null && (
+        <section>
+          <Stall stall={group.stall} />
+        </section>
+      )}
       <div class="columns">
         <Plot label="Lag in offsets" series={group.lag} />
         <section>
@@ -37,6 +56,12 @@ export function Group({ name }: { name: string }): VNode {
             columns={{
               Member: ({ id, instance }) => <Name text={instance || id} />,
               Topics: ({ topics }) => <Name text={topics.join(", ")} />,
+              ...(group.members.some(({ worker }) => worker) && {
+                State: ({ worker }: Member) => worker?.state,
+              }),
+              ...(group.members.some(({ worker }) => worker?.error) && {
+                "Last error": ({ worker }: Member) => <Name text={worker?.error ?? ""} />,
+              }),
             }}
           />
         </section>
@@ -80,7 +105,7 @@ function Reset({ name, topics }: { name: string; topics: readonly string[] }): V
     const typed = field("to").trim();
     const isPlain = /^(begin|end|earliest|latest|\d+)$/.test(typed);
     const time = isPlain ? null : requireTime(typed, "begin, end, an offset");
-    const plan = await call("planReset", {
+    const { warnings, ...plan } = await call("planReset", {
       name,
       topic,
       partition,
@@ -88,7 +113,13 @@ function Reset({ name, topics }: { name: string; topics: readonly string[] }): V
     });
     const where = partition === undefined ? "all partitions" : `partition ${partition}`;
     const place = time === null ? typed.replace(/^\d/, "offset $&") : describeTime(time, typed);
-    if (!ask(`Reset ${name} in ${where} of ${topic} to ${place}?`, `This ${plan.effect}.`))
+    if (
+      !ask(
+        ...asWarnings(warnings),
+        `Reset ${name} in ${where} of ${topic} to ${place}?`,
+        `This ${plan.effect}.`,
+      )
+    )
       return "";
     return ["Reset.", ...asWarnings(await call("resetGroup", plan))].join(" ");
   };

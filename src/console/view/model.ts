@@ -34,6 +34,7 @@ export interface LimitRow {
 }
 
 export interface FindingRow {
+  readonly code: string;
   readonly level: string;
   readonly what: string;
   readonly remedy: string;
@@ -100,6 +101,16 @@ export interface TopicDetails extends KnownTopic {
   readonly warnings: readonly string[];
 }
 
+/** Where a group with lag makes no progress. */
+export interface StallRow {
+  readonly topic: string;
+  readonly partition: number;
+  readonly sinceMs: number;
+  /** False for a group that only has no members. */
+  readonly isStuck: boolean;
+  readonly why: string;
+}
+
 export interface GroupRow {
   readonly name: string;
   readonly members: number;
@@ -107,6 +118,7 @@ export interface GroupRow {
   readonly lag: number;
   /** Absent if there are none. */
   readonly retries?: number;
+  readonly stall?: StallRow;
 }
 
 export interface LettersRow {
@@ -127,7 +139,10 @@ export interface GroupDetails {
     readonly id: string;
     readonly instance: string;
     readonly topics: readonly string[];
+    readonly worker?: { readonly state: string; readonly error: string };
   }[];
+  readonly stall: StallRow | null;
+  /** Its retry topics come last. */
   readonly topics: readonly string[];
   /** The positions, with the largest lag first. */
   readonly positions: Listing<PositionRow>;
@@ -212,6 +227,13 @@ export interface RecordPage {
   readonly note: string;
 }
 
+export interface KeyValue {
+  readonly state: "found" | "deleted" | "missing";
+  /** The key's latest record, with its whole value. */
+  readonly record: RecordRow | null;
+  readonly warnings: readonly string[];
+}
+
 export interface EnteredRecord {
   readonly topic: string;
   /** Default: the key decides. */
@@ -288,6 +310,7 @@ export interface ConsoleApi {
   topic(request: { name: string }): Promise<TopicDetails>;
   records(request: RecordQuery & { topic: string }): Promise<RecordPage>;
   record(request: RecordPlace & { topic: string }): Promise<RecordDetails>;
+  keyValue(request: { topic: string; key: string }): Promise<KeyValue>;
   download(request: DownloadRequest): Promise<AsyncIterable<Uint8Array | string>>;
   groups(request: { search: string }): Promise<Listing<GroupRow>>;
   group(request: { name: string }): Promise<GroupDetails>;
@@ -307,6 +330,9 @@ export interface ConsoleApi {
     request: KnownTopic & { changes: Partial<SettingTexts> },
   ): Promise<readonly string[]>;
   deleteTopic(request: KnownTopic): Promise<void>;
+  effectsOfAppend(
+    request: Pick<EnteredRecord, "topic" | "key" | "partition">,
+  ): Promise<readonly string[]>;
   append(request: EnteredRecord): Promise<RecordPlace>;
   planReplay(request: ReplayRequest): Promise<ReplayPlan>;
   /** `allowTopics` are the targets that the operator has confirmed. */
@@ -327,7 +353,7 @@ export interface ConsoleApi {
   }): Promise<Readonly<Record<string, LetterState>>>;
   /** What a deletion would do to groups, retries and dead letters. */
   effectsOfDeletion(request: { kind: "topic" | "group"; name: string }): Promise<readonly string[]>;
-  planReset(request: GroupReset): Promise<ResetPlan>;
+  planReset(request: GroupReset): Promise<ResetPlan & { readonly warnings: readonly string[] }>;
   /** Returns what the reset means for retries and dead letters. */
   resetGroup(request: ResetPlan): Promise<readonly string[]>;
   deleteGroup(request: { name: string }): Promise<void>;

@@ -38,15 +38,15 @@ export function Row(props: RowProps): VNode {
   return (
     <>
       <tr class={isOpen ? "record open" : "record"} onClick={click}>
-        <td class="number">{partition}</td>
-        <td class="number">
+        <td class="partition number">{partition}</td>
+        <td class="offset number">
           <button type="button" aria-expanded={isOpen} onClick={press}>
             {offset}
           </button>
         </td>
         <td class="time dim">{timeText(timestampMs)}</td>
         <td class="key">{key !== null && <Bytes shown={key} />}</td>
-        <td>
+        <td class="value">
           <Bytes shown={value} />
         </td>
         {hasErrors && (
@@ -163,7 +163,7 @@ function Facts({ timestampMs, details }: { timestampMs: number; details: RecordD
   );
 }
 
-function Bytes({ shown }: { shown: Shown | null }): VNode {
+export function Bytes({ shown }: { shown: Shown | null }): VNode {
   if (shown === null) return <i>null</i>;
   const { kind, text, printable, omittedBytes } = shown;
   return (

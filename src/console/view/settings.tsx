@@ -2,7 +2,7 @@
 // the cluster's, and another user may change other settings meanwhile.
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 
 import { call } from "./calls.ts";
 import type { SettingTexts, TopicDetails } from "./model.ts";
@@ -78,7 +78,17 @@ export function Settings({ topic }: { topic: TopicDetails }): VNode {
   );
 }
 
-function Configure({ topic: { name, id, settings } }: { topic: TopicDetails }): VNode {
+/** A poll that began before a change may still bring the old settings, but no later than this. */
+const SAVED_MS = 3000;
+
+function Configure({ topic }: { topic: TopicDetails }): VNode {
+  const { name, id } = topic;
+  const [saved, setSaved] = useState<SettingTexts | null>(null);
+  useEffect(() => {
+    const timer = setTimeout(() => setSaved(null), SAVED_MS);
+    return () => clearTimeout(timer);
+  }, [saved]);
+  const settings = saved ?? topic.settings;
   const [edits, setEdits] = useState<Partial<SettingTexts>>({});
   const textOf = (setting: Setting) => edits[setting] ?? settings[setting];
   const changed = SETTINGS.filter((setting) => textOf(setting).trim() !== settings[setting]);
@@ -93,6 +103,9 @@ function Configure({ topic: { name, id, settings } }: { topic: TopicDetails }): 
     const losses = asWarnings(await call("effectsOfChange", { name, id, changes }));
     if (!ask(...losses, `Change the topic ${name}?`, lines, ...effects)) return "";
     await call("configureTopic", { name, id, changes });
+    // The change is made even if this read fails.
+    const read = await call("topic", { name }).catch(() => null);
+    setSaved(read?.settings ?? { ...settings, ...changes });
     setEdits({});
     return "Saved.";
   };

@@ -3,13 +3,14 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 
-import { callOnce } from "./calls.ts";
+import { call, callOnce } from "./calls.ts";
+import { KeyLookup } from "./key-value.tsx";
 import { linkTo, linkToRecord } from "./links.ts";
 import type { RecordQuery, TopicDetails } from "./model.ts";
 import { usePolled } from "./polling.tsx";
 import { Records } from "./records.tsx";
 import { Settings } from "./settings.tsx";
-import { ask } from "./text.tsx";
+import { ask, asWarnings } from "./text.tsx";
 import { Transactions } from "./transactions.tsx";
 import { Form, type FormFields, numberOf, Offset, Size, Table } from "./widgets.tsx";
 
@@ -29,6 +30,7 @@ function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery })
   const [open, notice] = usePolled("transactions", { topic: name });
   return (
     <>
+      {topic.settings.cleanup !== "delete" && <KeyLookup topic={name} />}
       <Records details={topic} query={query} isHeld={Boolean(open?.total)} />
       <div class="columns">
         <Append topic={topic} />
@@ -73,8 +75,15 @@ function Append({ topic: { name, partitions, settings } }: { topic: TopicDetails
       .map((nth) => ({ name: field(`name${nth}`), value: field(`value${nth}`) }))
       .filter((header) => header.name !== "" || header.value !== "");
     if (headers.some((header) => header.name === "")) throw new Error("A header needs a name.");
-    const isDeletion = isNull && settings.cleanup !== "delete";
-    if (isDeletion && !ask(`A null value deletes the key "${key}" from ${name}.`)) return "";
+    const isCompacted = settings.cleanup !== "delete";
+    const effects = isCompacted
+      ? await call("effectsOfAppend", { topic: name, partition, key })
+      : [];
+    const isDeletion = isNull && isCompacted;
+    const question = isDeletion
+      ? `A null value deletes the key "${key}" from ${name}.`
+      : "Append it anyway?";
+    if ((isDeletion || effects.length > 0) && !ask(...asWarnings(effects), question)) return "";
     const value = isNull ? null : field("value");
     const place = await callOnce("append", { topic: name, partition, key, value, headers });
     return (

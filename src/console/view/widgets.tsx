@@ -84,36 +84,38 @@ export function Table<Row>({ rows, total = 0, columns }: TableProps<Row>): VNode
   const titles = Object.keys(columns);
   const classes = titles.map((_, at) => (cells.some((row) => isAmount(row[at])) ? "number" : ""));
   return (
-    <div
-      class="table figures"
-      data-columns={titles.length > 6 ? "most" : titles.length > 4 ? "many" : "few"}
-    >
-      <table>
-        <thead>
-          <tr>
-            {titles.map((title, at) => (
-              <th class={classes[at]}>{title}</th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {cells.map((row) => (
+    <>
+      <div
+        class="table figures"
+        data-columns={titles.length > 6 ? "most" : titles.length > 4 ? "many" : "few"}
+      >
+        <table>
+          <thead>
             <tr>
-              {row.map((cell, at) => (
-                <td class={classes[at]} data-title={titles[at]}>
-                  {typeof cell === "number" ? cell.toLocaleString() : cell}
-                </td>
+              {titles.map((title, at) => (
+                <th class={classes[at]}>{title}</th>
               ))}
             </tr>
-          ))}
-        </tbody>
-      </table>
+          </thead>
+          <tbody>
+            {cells.map((row) => (
+              <tr>
+                {row.map((cell, at) => (
+                  <td class={classes[at]} data-title={titles[at]}>
+                    {typeof cell === "number" ? cell.toLocaleString() : cell}
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
       {total > rows.length && (
         <p class="dim">
           The first {rows.length} of {total.toLocaleString()}.
         </p>
       )}
-    </div>
+    </>
   );
 }
 

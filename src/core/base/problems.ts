@@ -393,6 +393,10 @@ const CLIENT_PROBLEMS = {
     "neither its Kafka listener nor that of another member can be reached from here",
     "check the firewall and the advertised addresses, or run this where the clients are",
   ),
+  "group-stuck": warning(
+    "these groups have records to process, and make no progress",
+    "see `cairn groups describe NAME`; fix the cause of the error, resume the worker, or end the transaction with `cairn transactions abort`",
+  ),
   "offsets-expired": warning(
     "records were deleted before these groups read them, so their consumers fail or skip them",
     "see `cairn groups describe NAME`, and reset or delete the group; raise the retention if it is too short",

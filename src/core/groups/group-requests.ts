@@ -7,6 +7,7 @@
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
+import type { WorkerCondition } from "../base/group-stalls.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { ConsumerDetails, MemberProtocol, ProtocolOffer } from "../entries/groups.ts";
 
@@ -45,6 +46,7 @@ export interface GroupHeartbeat extends FromMember {
   /** The partitions of `givesUp` in the last answer that the member does not work on any more. */
   readonly released: readonly PartitionId[];
   readonly waitMs: number;
+  readonly report?: WorkerCondition | undefined;
 }
 
 /**
@@ -71,6 +73,7 @@ export interface ConsumerHeartbeatRequest extends FromMember {
 /** Any kind of member leaves. A static member may be named by its instance only. */
 export interface GroupLeave extends FromMember {
   readonly kind: "leave";
+  readonly report?: WorkerCondition | undefined;
 }
 
 /** Kafka's JoinGroup. The answer waits until all members have joined. */

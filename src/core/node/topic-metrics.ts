@@ -1,9 +1,10 @@
 // What metrics say about topics, consumer groups and transactions.
 
 import { parseRetryTopic } from "../base/dead-letters.ts";
+import type { GroupStall } from "../base/group-stalls.ts";
 import type { GroupView } from "../state/groups.ts";
 import type { State } from "../state/state.ts";
-import { topicsOf } from "./requests/group-reads.ts";
+import { type ProgressSource, topicsOf } from "./requests/group-reads.ts";
 
 /** Where a group is in a retry topic, by partition. */
 export interface RetryProgress {
@@ -31,6 +32,7 @@ export interface TopicMetrics {
     readonly members: number;
     /** The records of each topic that the group has not processed. */
     readonly behind: ReadonlyMap<string, number>;
+    readonly stall: GroupStall | undefined;
   }[];
   readonly groupsOmitted: number;
   readonly retries: readonly RetryProgress[];
@@ -45,11 +47,11 @@ const GROUP_SERIES_MAX = 4000;
 const GROUP_PARTITIONS_MAX = 50_000;
 
 /** Of the committed entries. */
-export function topicMetrics(state: State): TopicMetrics {
+export function topicMetrics(state: State, progress?: ProgressSource): TopicMetrics {
   const infos = state.topics.count > TOPICS_MAX ? [] : state.topics.infos(null);
   const { open } = state.transactions;
   const oldestMs = open.reduce((oldest, { timestamp }) => Math.min(oldest, timestamp), Infinity);
-  const { groups, groupsOmitted, retries } = groupMetrics(state);
+  const { groups, groupsOmitted, retries } = groupMetrics(state, progress);
   const owned = new Set(retries.map(({ topic }) => topic));
   const others = groupsOmitted > 0 ? [] : infos.filter(({ name }) => !owned.has(name));
   return {
@@ -67,7 +69,10 @@ export function topicMetrics(state: State): TopicMetrics {
 }
 
 /** Groups with members come first. One that does not fit into the limits is left out whole. */
-function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions"> {
+function groupMetrics(
+  state: State,
+  progress?: ProgressSource,
+): Omit<TopicMetrics, "topics" | "transactions"> {
   const all = state.groups.live(state.committed.timestamp);
   const isIdle = ({ group }: GroupView) => group.generation.members.length === 0;
   const groups: TopicMetrics["groups"][number][] = [];
@@ -89,7 +94,8 @@ function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions
     if (!fits) continue;
     seriesLeft -= 1 + topics.length;
     const behind = new Map(topics.map((topic) => [topic, behindOf(state, view, topic)]));
-    groups.push({ name: view.group.name, members: members.length, behind });
+    const stall = progress?.examine(view).stall;
+    groups.push({ name: view.group.name, members: members.length, behind, stall });
     retries.push(...topics.flatMap((topic) => retryProgress(state, view, topic) ?? []));
   }
   return { groups, groupsOmitted: all.length - groups.length, retries };

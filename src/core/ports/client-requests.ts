@@ -3,6 +3,7 @@
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
+import type { FoundStall, WorkerCondition } from "../base/group-stalls.ts";
 import type {
   Instant,
   LogIndex,
@@ -180,6 +181,8 @@ export type ClientRequest =
       readonly offsetsIn?: readonly string[];
       /** Asks for `live`. A member that does not lead refuses. */
       readonly isLive?: boolean;
+      /** Asks for each group's `stall`, and the reports of its workers. */
+      readonly withProgress?: boolean;
     }
   /** Looks up committed partitions in this node's log. */
   | {
@@ -443,7 +446,9 @@ export interface GroupInfo {
     readonly instance: string | null;
     readonly topics: readonly string[];
     readonly partitions: readonly PartitionPlace[];
+    readonly worker?: WorkerCondition | undefined;
   }[];
+  readonly stall?: FoundStall | undefined;
   /** The protocol type of its last members; empty if it has had none. */
   readonly type: string;
   /** The topics that its lag counts, sorted. */

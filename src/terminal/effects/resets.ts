@@ -60,9 +60,21 @@ export async function applyReset(
     const what = `the offsets of ${group} in ${topic} have changed meanwhile, so it was not reset`;
     throw new CairnError("change-refused", what);
   }
+  await helpers.reset(group, topic, listTargets(moves), undefined);
+}
+
+/** Says what the reset would do to waiting retries. */
+export function predictReset(
+  client: CairnClient,
+  { group, topic, moves }: ResetPlan,
+): Promise<string[]> {
+  return helpersOf(client).predictReset(group, topic, listTargets(moves));
+}
+
+function listTargets(moves: ResetPlan["moves"]): (number | undefined)[] {
   const offsets: (number | undefined)[] = [];
   for (const { partition, to } of moves) offsets[partition] = to;
-  await helpers.reset(group, topic, Array.from(offsets), undefined);
+  return Array.from(offsets);
 }
 
 async function readGroup(client: CairnClient, name: string, topic: string) {

@@ -23,3 +23,11 @@ export function placeOf(text: string | undefined, nowMs: number, flag = "--from"
   const known = "an offset, `begin`, `end`, a time (2026-01-31T12:00Z) or how long ago (10m)";
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }
+
+/** How far a record's timestamp may be ahead of its append. By default, Kafka's producers are refused beyond this. */
+const AHEAD_MS_MAX = 3_600_000;
+
+/** The earliest append of a record whose own time is `time` or later. */
+export function earliestAppend(time: Date): Date {
+  return new Date(Math.max(0, time.getTime() - AHEAD_MS_MAX));
+}

@@ -28,7 +28,14 @@ async function start() {
   };
   const beat = (caller: Caller, { generation, version }: GroupAssignment) =>
     run(
-      groups.heartbeat(caller, { ...ME, generation, version, released: [], waitMs: 1000 }),
+      groups.heartbeat(caller, {
+        ...ME,
+        generation,
+        version,
+        released: [],
+        waitMs: 1000,
+        worker: null,
+      }),
     ) as Promise<GroupAssignment>;
   const join = async (...wanted: string[]) => {
     const terms = { ...ME, topics: wanted, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 1000 };
@@ -68,7 +75,7 @@ test("a group gives no access to a topic, and does not reveal its name", async (
 test("lag counts a topic in which the last member has committed nothing", async () => {
   const { service, host, run, join } = await start();
   await join("default");
-  await run(service.groups.leave(root, ME));
+  await run(service.groups.leave(root, { ...ME, worker: null }));
   await run(service.logV1.produce(root, Uint8Array.of(1)));
   expect(host.topicMetrics().groups).toEqual([
     { name: "g", members: 0, behind: new Map([["default", 1]]) },
@@ -136,3 +143,18 @@ test("a member that is behind does not say that a cursor is missing", async () =
     expect(await client.fetchCursor("c", { consistency: "local" })).toMatchObject({ offset: 0 });
   }
 }, 30_000);
+
+test("a worker's error needs the right to read its topic", async () => {
+  const { service, run, join, list } = await start();
+  const { generation, version } = await join("open", "wages");
+  const report = async (state: string, errorTopic: string) => {
+    const worker = { state, error: `card 4111 ${"x".repeat(5000)}`, errorTopic };
+    const beat = { ...ME, generation, version, released: [], waitMs: 0, worker };
+    expect(await run(service.groups.heartbeat(root, beat))).toMatchObject({ kind: "membership" });
+    return JSON.stringify(await list(clerk));
+  };
+  expect(await report("outage", "open")).toMatch(/"card 4111 x{290}"/);
+  expect(await report("outage", "wages")).not.toMatch(/4111|wages/);
+  expect(JSON.stringify(await list(root))).toContain("4111");
+  expect(await report("of a later release", "open")).toContain('"state":"outage"');
+});

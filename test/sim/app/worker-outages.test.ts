@@ -87,8 +87,8 @@ test.each<[string, number, WorkOptions]>([
     await service.lose(9 * MINUTE_MS);
     expect(service.calls - callsBefore).toBeLessThanOrEqual((9 * 60) / 5 + 12);
     expect([service.worker.state, service.worker.isReady]).toEqual(["outage", true]);
-    expect((await client.group("g").describe()).members).toEqual(
-      expect.arrayContaining([...members]),
+    expect((await client.group("g").describe()).members.map(({ id }) => id)).toEqual(
+      expect.arrayContaining(members.map(({ id }) => id)),
     );
     await service.finish(3000);
     expect(service.worker.counts.dead).toBeLessThanOrEqual(asideWithin(10 * MINUTE_MS));

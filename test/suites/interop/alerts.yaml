@@ -162,27 +162,21 @@ tests:
               summary: "The consumer group billing falls behind in orders"
               what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
 
-  - name: a small lag that never falls is reported while the group has members
+  - name: a stuck group is reported after 15 minutes, with its reason
     interval: 1m
     input_series:
-      - { series: 'cairn_group_behind_records{job="cairn", group="stuck", topic="orders"}', values: 3x40 }
-      - { series: 'cairn_group_members{job="cairn", group="stuck"}', values: 1x40 }
-      - { series: 'cairn_group_behind_records{job="cairn", group="slow", topic="orders"}', values: 50-1x40 }
-      - { series: 'cairn_group_members{job="cairn", group="slow"}', values: 1x40 }
-      - { series: 'cairn_group_behind_records{job="cairn", group="idle", topic="orders"}', values: 0x40 }
-      - { series: 'cairn_group_members{job="cairn", group="idle"}', values: 1x40 }
-      - { series: 'cairn_group_behind_records{job="cairn", group="resting", topic="orders"}', values: 3x40 }
-      - { series: 'cairn_group_members{job="cairn", group="resting"}', values: 0x40 }
+      - { series: 'cairn_group_stuck_seconds{job="cairn", group="stuck", topic="orders", reason="outage"}', values: 0+60x40 }
+      - { series: 'cairn_group_stuck_seconds{job="cairn", group="slow", topic="orders", reason="unknown"}', values: 90x40 }
     alert_rule_test:
+      - eval_time: 10m
+        alertname: CairnGroupStuck
       - eval_time: 20m
         alertname: CairnGroupStuck
-      - eval_time: 35m
-        alertname: CairnGroupStuck
         exp_alerts:
-          - exp_labels: { severity: warning, group: stuck, topic: orders }
+          - exp_labels: { severity: warning, group: stuck, topic: orders, reason: outage }
             exp_annotations:
-              summary: "The lag of the running group stuck in orders does not fall"
-              what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
+              summary: "The group stuck has made no progress in orders for 15 minutes: outage"
+              what_to_do: "cairn groups describe shows the worker's last error, or the transaction that holds it back."
 
   - name: retries are reported if they stay overdue, also across a change of the leader
     interval: 1m

@@ -3,22 +3,16 @@
 import { text } from "node:stream/consumers";
 
 import { Kafka, logLevel } from "kafkajs";
-import { type Browser, chromium, type Page } from "playwright-core";
+import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { type ConsoleServer, serveConsole } from "../../../src/console/server.ts";
 import { UNSAFE_CHARACTER } from "../../../src/core/base/encoding/visible-text.ts";
 import { startCluster, type TestCluster } from "../../../src/exports/testing.ts";
 import { executablePath, isExcused } from "./chromium.ts";
+import { findCutOff, openPage, type PageOptions } from "./console-page.ts";
 
 const PATIENCE = { timeout: 30_000 };
-
-/** The cells and buttons that need a sideways scroll. */
-function findCutOff(page: Page): Promise<string[]> {
-  return page.evaluate(`[...document.querySelectorAll(".figures td, button")]
-    .filter((part) => part.getBoundingClientRect().right > part.closest(".table, section").getBoundingClientRect().right + 1)
-    .map((part) => part.textContent)`);
-}
 
 describe.skipIf(isExcused)("the console", () => {
   let cluster: TestCluster;
@@ -37,38 +31,8 @@ describe.skipIf(isExcused)("the console", () => {
     await cluster?.stop();
   });
 
-  /** A new user's page. It records the questions that it is asked, and gives `user.answer`. */
-  async function open(place = "", options: Parameters<Browser["newPage"]>[0] = {}) {
-    const page = await browser.newPage({ timezoneId: "Asia/Kolkata", ...options });
-    const errors: string[] = [];
-    const user = {
-      questions: [] as string[],
-      answer: "" as string | null,
-      whileAsked: async (): Promise<unknown> => null,
-    };
-    page.on("pageerror", ({ message }) => errors.push(message));
-    page.on("dialog", async (dialog) => {
-      user.questions.push(dialog.message());
-      await user.whileAsked();
-      await (user.answer === null ? dialog.dismiss() : dialog.accept(user.answer));
-    });
-    onTestFinished(async () => {
-      await page.close();
-      expect(errors).toEqual([]);
-    });
-    await page.goto(server.url + place);
-    return {
-      page,
-      user,
-      async click(role: "button" | "link", name: string) {
-        await page.getByRole(role, { name, exact: true }).click();
-        const width = await page.evaluate("document.documentElement.scrollWidth");
-        expect(width).toBe(page.viewportSize()?.width);
-      },
-      fill: (label: string, text: string) => page.getByLabel(label, { exact: true }).fill(text),
-      sees: (text: string | RegExp) => page.getByText(text).first().waitFor(),
-    };
-  }
+  const open = (place = "", options: PageOptions = {}) =>
+    openPage(browser, server.url + place, options);
 
   test("keeps its token when a link has a wrong one", async () => {
     const { page } = await open();
@@ -408,7 +372,7 @@ describe.skipIf(isExcused)("the console", () => {
       await click("button", "Download list");
       await saved;
       expect(await focus()).toBe("Download list");
-      await fill("Offset or time", "1d");
+      await fill("Offset or time", "1970-01-01");
       await page.keyboard.press("Enter");
       await shows(0);
       expect(await focus()).toBe("Offset or time");
@@ -534,6 +498,7 @@ describe.skipIf(isExcused)("the console", () => {
     expect(await page.getByRole("row", { name: "no answer" }).last().textContent()).toContain("n3");
     await cluster.kill("n2");
     await count("no leader").toBe(1);
+    await sees("the cluster has no majority without these voters");
     await cluster.kill("n1");
     await count("no answer").toBe(3);
     await count("leader").toBe(0);

@@ -4,6 +4,11 @@
 import { assert } from "../../../core/base/assert.ts";
 import { type Fault, isFault } from "../../../core/base/faults.ts";
 import {
+  REPORTED_ERROR_LENGTH_MAX,
+  REPORTED_STATES,
+  type WorkerCondition,
+} from "../../../core/base/group-stalls.ts";
+import {
   DEFAULT_PARTITION,
   type Micros,
   millis,
@@ -26,8 +31,16 @@ import type {
   JoinGroupRequest,
   LeaveGroupRequest,
   ListGroupsRequest,
+  WorkerReport,
 } from "../../proto/generated/messages.ts";
-import { type Access, groupNeed, type Need, type OperationOn, topicNeed } from "../access.ts";
+import {
+  type Access,
+  groupNeed,
+  type Need,
+  type OperationOn,
+  topicNeed,
+  transactionNeed,
+} from "../access.ts";
 import type { Caller } from "../caller.ts";
 import type { AnswerTo } from "../in-flight.ts";
 import { DONE, type Done, type NodeRequests } from "../node-requests.ts";
@@ -82,15 +95,16 @@ export class GroupRequests {
   }
 
   heartbeat(caller: Caller, request: HeartbeatRequest): Promise<GroupAssignment | Fault> {
-    const { instance, released, waitMs } = request;
+    const { instance, released, waitMs, worker, ...rest } = request;
     const ids = released.map(({ id }) => id as PartitionId);
-    const own = { instance: instance || null, released: ids };
-    return this.#member(caller, { ...request, kind: "heartbeat", ...own }, waitMs);
+    const own = { instance: instance || null, released: ids, report: acceptReport(worker) };
+    return this.#member(caller, { ...rest, kind: "heartbeat", waitMs, ...own }, waitMs);
   }
 
   async leave(caller: Caller, request: LeaveGroupRequest): Promise<Done | Fault> {
     const { group, member, instance } = request;
-    const own = { kind: "leave", group, member, instance: instance || null } as const;
+    const report = acceptReport(request.worker);
+    const own = { kind: "leave", group, member, instance: instance || null, report } as const;
     const answer = await this.#askAsMember(caller, own);
     return isFault(answer) ? answer : DONE;
   }
@@ -260,6 +274,7 @@ export class GroupRequests {
       const answer: AnswerTo<"read-groups"> | Fault = await this.#node.ask(caller, {
         kind: "read-groups",
         names,
+        withProgress: true,
         ...page,
       });
       if (isFault(answer)) return answer;
@@ -297,14 +312,28 @@ export class GroupRequests {
       if (!known.has(topic)) known.set(topic, allows(topicNeed(topic, "describe")));
       return known.get(topic);
     };
+    // An error may quote a record.
+    const censor = <Failure extends { error: string; errorTopic: string }>(failure: Failure) => {
+      const { errorTopic } = failure;
+      if (errorTopic !== "" && allows(topicNeed(errorTopic, "read"))) return failure;
+      return {
+        ...failure,
+        error: "",
+        errorTopic: errorTopic && maySee(errorTopic) ? errorTopic : "",
+      };
+    };
+    let stall = group.stall && maySee(group.stall.topic) ? censor(group.stall) : undefined;
+    if (stall?.transaction && !allows(transactionNeed(stall.transaction, "describe")))
+      stall = { ...stall, transaction: "" };
     const members = group.members.map((member) => {
+      const worker = member.worker && censor(member.worker);
       const partitions = member.partitions.filter(({ topic }) => maySee(topic));
-      return { ...member, topics: member.topics.filter(maySee), partitions };
+      return { ...member, topics: member.topics.filter(maySee), partitions, worker };
     });
     const offsets = group.offsets.filter(
       ({ topic, negative }) => maySee(topic) && negative === undefined,
     );
-    return { ...group, members, topics: group.topics.filter(maySee), offsets };
+    return { ...group, members, topics: group.topics.filter(maySee), offsets, stall };
   }
 
   #refusalOfPlaces(caller: Caller, places: readonly PartitionPlace[]): Fault | null {
@@ -320,4 +349,14 @@ export class GroupRequests {
     if (what !== null) return { code: "malformed", what: `group: ${what}` };
     return this.#access.refusal(caller, groupNeed(group, operation));
   }
+}
+
+/** Bounds a report. It ignores one that it cannot use, such as a later release's, because the heartbeat must count. */
+function acceptReport(report: WorkerReport | null): WorkerCondition | undefined {
+  const state = REPORTED_STATES.find((each) => each === report?.state);
+  if (!report || state === undefined) return undefined;
+  if (validateTopicName(report.errorTopic) !== null) return { state, error: "", errorTopic: "" };
+  // Copies the text, because a slice would keep all of it in memory.
+  const error = [...report.error.slice(0, REPORTED_ERROR_LENGTH_MAX).toWellFormed()].join("");
+  return { state, error, errorTopic: report.errorTopic };
 }

@@ -2,6 +2,7 @@
 // its committed state.
 
 import { isFault } from "../../base/faults.ts";
+import type { FoundStall, WorkerCondition } from "../../base/group-stalls.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { firstByName } from "../../base/names.ts";
 import type { Writable } from "../../base/writable.ts";
@@ -21,10 +22,18 @@ const PAGE_WEIGHT = 10_000;
 /** A page of topics by name ends once it has this many partitions. */
 const PAGE_PARTITIONS = 4000;
 
+/** What health/group-progress.ts knows. */
+export interface ProgressSource {
+  /** Also returns how many partitions it has looked at. */
+  examine(view: GroupView): { readonly stall: FoundStall | undefined; readonly weight: number };
+  findReport(group: string, member: string): WorkerCondition | undefined;
+}
+
 export function groupsAnswer(
   state: State,
   request: Extract<ClientRequest, { kind: "read-groups" }>,
   leader?: { describe(group: string): DescribedGroup | null },
+  progress?: ProgressSource,
 ): Answer {
   const { requestId, names, from = "", fromPartition, isLive, offsetsIn } = request;
   const groups: GroupInfo[] = [];
@@ -43,9 +52,17 @@ export function groupsAnswer(
         ? { offsets: wanted }
         : takeOffsets(wanted, name === from ? fromPartition : 0);
     const selected = { group: view.group, offsets };
-    groups.push(infoOf(state, selected));
+    const info = infoOf(state, selected);
+    const found = request.withProgress ? progress?.examine(view) : undefined;
+    const withReport = (member: GroupInfo["members"][number]) => {
+      return { ...member, worker: progress?.findReport(name, member.id) };
+    };
+    groups.push(
+      found ? { ...info, stall: found.stall, members: info.members.map(withReport) } : info,
+    );
     if (nextPartition !== undefined) return { ...answer, next: name, nextPartition };
-    weight += weightOf(selected);
+    // Partitions in which the group has no offset were work, too.
+    weight += weightOf(selected) + Math.max(0, (found?.weight ?? 0) - view.offsetCount);
   }
   return answer;
 }

@@ -88,6 +88,11 @@ export class TransactionRanges {
     return this.#partitions.get(id, index)?.open.oldest(index) ?? null;
   }
 
+  /** Whether the partition has had transactions, and has no open one. */
+  mayEndWithMarker(id: PartitionId): boolean {
+    return this.#partitions.committed(id) !== undefined && this.firstOpen(id) === null;
+  }
+
   listedTo(id: PartitionId): Offset {
     return this.#partitions.committed(id)?.listedTo ?? (0 as Offset);
   }

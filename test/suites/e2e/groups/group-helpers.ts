@@ -9,8 +9,8 @@ import type {
   RunningWorker,
   TopicRecord,
 } from "../../../../src/client/client.ts";
-import { lagOf } from "../../../../src/console/monitor.ts";
 import { startCluster, type TestCluster } from "../../../../src/exports/testing.ts";
+import { measureLag } from "../../../../src/terminal/notation/groups.ts";
 
 interface Row {
   act(shop: Shop): Promise<unknown>;
@@ -187,7 +187,7 @@ class Shop {
       );
     await vi.waitUntil(async () => {
       const { positions } = await this.group.describe();
-      return positions.every((at) => at.topic === this.late || lagOf(at) === 0);
+      return positions.every((at) => at.topic === this.late || measureLag(at) === 0);
     }, PATIENCE);
   }
 
@@ -207,7 +207,7 @@ class Shop {
   }
 
   async countedLetters(): Promise<number> {
-    return (await this.counter.describe()).positions.reduce((sum, at) => sum + lagOf(at), 0);
+    return (await this.counter.describe()).positions.reduce((sum, at) => sum + measureLag(at), 0);
   }
 
   async waitingRetries(): Promise<number> {

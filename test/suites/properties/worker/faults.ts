@@ -59,7 +59,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     seed: 9,
     error: "has not ended within 180 s",
     file: `${FOLDER}/groups/group-calls.ts`,
-    find: "join(added, null);",
+    find: "join(added, { instance: null });",
     replace: "",
   },
   {
