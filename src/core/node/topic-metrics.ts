@@ -94,7 +94,7 @@ function groupMetrics(
     if (!fits) continue;
     seriesLeft -= 1 + topics.length;
     const behind = new Map(topics.map((topic) => [topic, behindOf(state, view, topic)]));
-    const stall = progress?.examine(view).stall;
+    const stall = progress?.findStall(view);
     groups.push({ name: view.group.name, members: members.length, behind, stall });
     retries.push(...topics.flatMap((topic) => retryProgress(state, view, topic) ?? []));
   }

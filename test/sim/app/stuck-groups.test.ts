@@ -3,8 +3,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 
+import { simulateApp } from "../../../sim/sim.ts";
 import type { CairnClient, WorkOptions } from "../../../src/client/client.ts";
-import { alone, calm, fill } from "./worker-tools.ts";
+import { alone, fill } from "./worker-tools.ts";
 
 const findStall = async (client: CairnClient, name = "g") =>
   (await client.group(name).describe()).stall;
@@ -93,20 +94,30 @@ test(
   }),
 );
 
-test(
-  "a new leader knows since when, and learns the reason again",
-  calm(async (client, _, { connect }) => {
-    await fill(client, 1, 1);
-    const handler = throwing({ code: "ECONNRESET" });
-    connect()
-      .group("g")
-      .work("jobs", handler, { onError() {}, onState() {} });
-    await sleep(30_000);
-    const before = await findStall(client);
-    await client.transferLeadership();
-    await sleep(10_000);
-    const after = await findStall(client);
-    expect(after).toMatchObject({ reason: "outage", error: ERROR });
-    expect(Math.abs((after?.sinceMs ?? 0) - (before?.sinceMs ?? 0))).toBeLessThan(10_000);
-  }),
-);
+test("a new leader knows since when, and learns the reason again", async () => {
+  const plan = {
+    seed: "1",
+    nodes: 3,
+    faults: [{ kind: "leader-crash", atMs: 30_000, forMs: 5000 }],
+  } as const;
+  await simulateApp(
+    plan,
+    async ({ connect }) => {
+      const [client, handler] = [connect(), throwing({ code: "ECONNRESET" })];
+      await fill(client, 1, 1);
+      connect()
+        .group("g")
+        .work("jobs", handler, { onError() {}, onState() {} });
+      await sleep(25_000);
+      const findLeader = async () =>
+        (await client.servers()).find(({ isLeader }) => isLeader)?.address;
+      const [before, leader] = [await findStall(client), await findLeader()];
+      await sleep(25_000);
+      const after = await findStall(client);
+      expect(await findLeader()).not.toBe(leader);
+      expect(after).toMatchObject({ reason: "outage", error: ERROR });
+      expect(Math.abs((after?.sinceMs ?? 0) - (before?.sinceMs ?? 0))).toBeLessThan(10_000);
+    },
+    { limitMs: 200_000, runsTwice: false },
+  );
+});

@@ -91,8 +91,7 @@ export class GroupProgress implements ProgressSource {
     const known = this.#groups.get(group);
     if (known !== undefined && isJoin(request)) known.farewell = null;
     const report = "report" in request ? request.report : undefined;
-    if (report === undefined || !this.#context.replica.state.groups.hasMember(group, member))
-      return;
+    if (!report || !this.#context.replica.state.groups.hasMember(group, member)) return;
     const watched = this.#watch(group);
     watched.reports.set(member, report);
     if (kind === "leave") watched.farewell = report;
@@ -103,13 +102,18 @@ export class GroupProgress implements ProgressSource {
   }
 
   examine(view: GroupView): ReturnType<ProgressSource["examine"]> {
-    const now = this.#context.now();
-    const watched = this.#look(now, view);
-    const [oldest] = [...watched.marks].sort(([, a], [, b]) => a.since - b.since);
-    return {
-      stall: oldest && this.#explain(now, view, watched, ...oldest),
-      weight: watched.weight,
-    };
+    const { weight } = this.#look(this.#context.now(), view);
+    return { stall: this.findStall(view), weight };
+  }
+
+  /** Goes by the last look. It changes nothing, because a recording of the node lacks the scrapes that call it. */
+  findStall(view: GroupView): FoundStall | undefined {
+    const watched = this.#groups.get(view.group.name);
+    if (watched === undefined) return undefined;
+    const [oldest] = [...watched.marks]
+      .filter(([id, { offset }]) => this.#findLaggingOffset(view, watched, id) === offset)
+      .sort(([, a], [, b]) => a.since - b.since);
+    return oldest && this.#explain(this.#context.now(), view, watched, ...oldest);
   }
 
   #watch(name: string): Watched {
@@ -155,6 +159,7 @@ export class GroupProgress implements ProgressSource {
   /** Null if the group has no lag in the partition. Retention is no progress, so it does not move the result. */
   #findLaggingOffset(view: GroupView, { reports }: Watched, id: PartitionId): number | null {
     const { topics } = this.#context.replica.state;
+    if (topics.placeOf(id) === null) return null;
     const [{ startOffset, endOffset }, offset] = [topics.infoOf(id), view.offsetOf(id) ?? 0];
     const lag = endOffset - Math.max(offset, startOffset);
     // Some of Kafka's clients never commit past the marker that ends a transaction.

@@ -26,6 +26,7 @@ const PAGE_PARTITIONS = 4000;
 export interface ProgressSource {
   /** Also returns how many partitions it has looked at. */
   examine(view: GroupView): { readonly stall: FoundStall | undefined; readonly weight: number };
+  findStall(view: GroupView): FoundStall | undefined;
   findReport(group: string, member: string): WorkerCondition | undefined;
 }
 
