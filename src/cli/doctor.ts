@@ -12,8 +12,8 @@ import { plural } from "../core/base/encoding/counts.ts";
 import { compareStalls, type GroupStall } from "../core/base/group-stalls.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
 import { type ClusterFinding, findingOf, type ProblemCode } from "../core/base/problems.ts";
+import { describeStall } from "../terminal/effects/group-facts.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { describeStall } from "../terminal/notation/groups.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import {

@@ -13,15 +13,15 @@ import { grouped, plural } from "../core/base/encoding/counts.ts";
 import { compareStalls } from "../core/base/group-stalls.ts";
 import { nullIf } from "../mirror/side.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
-import type { ResetPlan } from "../terminal/effects/reset-plan.ts";
-import { applyReset, planReset } from "../terminal/effects/resets.ts";
-import { CommandError, EXIT } from "../terminal/exit.ts";
 import {
   countWaiting,
   describeStall,
   listProcesses,
   measureLag,
-} from "../terminal/notation/groups.ts";
+} from "../terminal/effects/group-facts.ts";
+import type { ResetPlan } from "../terminal/effects/reset-plan.ts";
+import { applyReset, planReset } from "../terminal/effects/resets.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type PlaceInLog, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
 import { formatAsJson, printLines, printNote, printResult } from "../terminal/terminal.ts";

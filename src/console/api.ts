@@ -13,9 +13,9 @@ import {
   warningsOfSettings,
 } from "../core/entries/topics.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
+import { countWaiting, isOwnRetryTopic, listProcesses } from "../terminal/effects/group-facts.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
 import { applyReset, planReset, predictReset } from "../terminal/effects/resets.ts";
-import { countWaiting, isOwnRetryTopic, listProcesses } from "../terminal/notation/groups.ts";
 import { placeOf } from "../terminal/notation/place.ts";
 import { findKeyValue, predictAppend } from "./keys.ts";
 import { type Monitor, showStall } from "./monitor.ts";

@@ -21,7 +21,7 @@ import {
   describeReason,
   listProcesses,
   measureLag,
-} from "../terminal/notation/groups.ts";
+} from "../terminal/effects/group-facts.ts";
 import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 import type {
   ClusterDetails,

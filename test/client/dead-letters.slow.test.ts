@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi 
 import { CairnError, type RecordInput } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
 import { startCluster } from "../../src/exports/testing.ts";
-import { measureLag } from "../../src/terminal/notation/groups.ts";
+import { measureLag } from "../../src/terminal/effects/group-facts.ts";
 import { until } from "../until.ts";
 
 const cluster = await startCluster({ kafka: false, electionTimeoutMs: 1000 });

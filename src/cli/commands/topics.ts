@@ -41,11 +41,12 @@ export function addTopics(root: Command): void {
   add("list", "List the topics.", "list", "one JSON object per topic")
     .option("--sizes", "add the space of each topic on disk and in object storage")
     .action(async (flags) => (await module()).runTopicList(flags));
-  const described = "Show the settings, partitions and sizes of a topic.";
+  const described = "Show its settings, partitions and sizes.";
   add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
     (await module()).runTopicDescribe(name, flags),
   );
-  const got = "Print the latest value of a key; fail if it has none. It reads the whole topic.";
+  const got =
+    "Print the latest value of a key. It fails if there is none, and reads the whole topic.";
   add("get <NAME> <KEY>", got, "get prices plum", "the record as one JSON object").action(
     async (name, key, flags) =>
       (await import("../records/key-value.ts")).runKeyValue(name, key, flags),

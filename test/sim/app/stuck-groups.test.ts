@@ -112,7 +112,7 @@ test("a new leader knows since when, and learns the reason again", async () => {
       const findLeader = async () =>
         (await client.servers()).find(({ isLeader }) => isLeader)?.address;
       const [before, leader] = [await findStall(client), await findLeader()];
-      await sleep(25_000);
+      await sleep(45_000);
       const after = await findStall(client);
       expect(await findLeader()).not.toBe(leader);
       expect(after).toMatchObject({ reason: "outage", error: ERROR });

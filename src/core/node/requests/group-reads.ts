@@ -22,7 +22,7 @@ const PAGE_WEIGHT = 10_000;
 /** A page of topics by name ends once it has this many partitions. */
 const PAGE_PARTITIONS = 4000;
 
-/** What health/group-progress.ts knows. */
+/** What group-progress.ts knows. */
 export interface ProgressSource {
   /** Also returns how many partitions it has looked at. */
   examine(view: GroupView): { readonly stall: FoundStall | undefined; readonly weight: number };

@@ -10,7 +10,7 @@ import type {
   TopicRecord,
 } from "../../../../src/client/client.ts";
 import { startCluster, type TestCluster } from "../../../../src/exports/testing.ts";
-import { measureLag } from "../../../../src/terminal/notation/groups.ts";
+import { measureLag } from "../../../../src/terminal/effects/group-facts.ts";
 
 interface Row {
   act(shop: Shop): Promise<unknown>;

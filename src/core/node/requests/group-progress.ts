@@ -11,7 +11,7 @@ import { after, type Instant, millis, type PartitionId } from "../../base/ids.ts
 import { type GroupRequest, isJoin } from "../../groups/group-requests.ts";
 import type { GroupView } from "../../state/groups.ts";
 import type { NodeContext } from "../context.ts";
-import { type ProgressSource, topicsOf } from "../requests/group-reads.ts";
+import { type ProgressSource, topicsOf } from "./group-reads.ts";
 
 const ROUND_PAUSE = millis(5000);
 const STEP_PAUSE = millis(20);
