@@ -496,7 +496,7 @@ export async function* describeGroups(
   };
   let hasAll = false;
   let unfinished: GatheredGroup | undefined;
-  for await (const { groups, next, nextPartition } of listGroupPages(client, name, signal)) {
+  for await (const { groups, next, nextPartition } of listGroupPages(client, name, signal, true)) {
     const wanted = findStaleTopics(groups, bounds);
     if (wanted.size > LOOKUPS_MAX && !hasAll) {
       for await (const topic of iterateTopics(client, signal))

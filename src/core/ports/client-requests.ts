@@ -181,7 +181,7 @@ export type ClientRequest =
       readonly offsetsIn?: readonly string[];
       /** Asks for `live`. A member that does not lead refuses. */
       readonly isLive?: boolean;
-      /** Asks for each group's `stall`, and the reports of its workers. */
+      /** Asks for each group's `stall`, and the reports of its workers. A member that does not lead refuses. */
       readonly withProgress?: boolean;
     }
   /** Looks up committed partitions in this node's log. */

@@ -98,6 +98,7 @@ test("both APIs show a classic group, from its first member to its deletion", as
         consistency: "local",
         from: null,
         fromPartition: null,
+        withProgress: false,
       }),
     ),
   ).toMatchObject({
@@ -147,7 +148,13 @@ test("a negative offset is stored for Kafka's clients, and is none for Cairn's",
     { partitions: [{ committedOffset: -2, metadata: "reset" }, { committedOffset: 4 }] },
   ]);
   const listed = await run(
-    service.groups.list(root, { name: "g", consistency: "local", from: null, fromPartition: null }),
+    service.groups.list(root, {
+      name: "g",
+      consistency: "local",
+      from: null,
+      fromPartition: null,
+      withProgress: false,
+    }),
   );
   expect(listed).toMatchObject({ groups: [{ offsets: [{ partition: 1, offset: 4 }] }] });
   const offsets = [

@@ -42,7 +42,15 @@ async function start() {
     return beat(root, (await run(groups.join(root, terms))) as GroupAssignment);
   };
   const list = (caller: Caller, from: string | null = null, fromPartition: number | null = null) =>
-    run(groups.list(caller, { name: "", consistency: "local", from, fromPartition }));
+    run(
+      groups.list(caller, {
+        name: "",
+        consistency: "local",
+        from,
+        fromPartition,
+        withProgress: true,
+      }),
+    );
   return { service, host, run, commit, beat, join, list };
 }
 

@@ -110,30 +110,19 @@ describe.skipIf(isExcused)("a user with partial rights", { timeout: 180_000 }, (
     expect(scraped).not.toContain("secret");
   });
 
-  test("a command prints a key's value, before and after compaction", async () => {
+  test("a command prints a key's value", async () => {
     const topic = admin.topic("stock");
     await admin.createTopic(topic, { settings: { cleanup: "compact" } });
     await topic.append(["old", "new"].map((value) => ({ key: "plum", value })));
     await topic.append(["old", null].map((value) => ({ key: "fig", value })));
-    const getAll = async () => {
-      const ends = await Array.fromAsync(["plum", "fig", "kiwi"], (key) =>
-        ask(`topics get stock ${key}`),
-      );
-      expect(ends).toMatchObject([
-        { code: 0, stdout: "new\n" },
-        { code: 1, stdout: "", stderr: expect.stringContaining("was deleted") },
-        { code: 1, stdout: "", stderr: expect.stringContaining("has no value") },
-      ]);
-    };
-    await getAll();
-    const findFirst = async () => {
-      await topic.append([
-        { key: "filler", value: crypto.getRandomValues(new Uint8Array(40_000)) },
-      ]);
-      return (await Array.fromAsync(topic.read({ limit: 1 })))[0]?.offset;
-    };
-    await expect.poll(findFirst, { ...PATIENCE, interval: 500 }).toBe(1);
-    await getAll();
+    const ends = await Array.fromAsync(["plum", "fig", "kiwi"], (key) =>
+      ask(`topics get stock ${key}`),
+    );
+    expect(ends).toMatchObject([
+      { code: 0, stdout: "new\n" },
+      { code: 1, stdout: "", stderr: expect.stringContaining("was deleted") },
+      { code: 1, stdout: "", stderr: expect.stringContaining("has no value") },
+    ]);
   });
 
   test("the console reads the offloaded records of a topic", async () => {

@@ -274,7 +274,7 @@ export class GroupRequests {
       const answer: AnswerTo<"read-groups"> | Fault = await this.#node.ask(caller, {
         kind: "read-groups",
         names,
-        withProgress: true,
+        withProgress: request.withProgress,
         ...page,
       });
       if (isFault(answer)) return answer;
