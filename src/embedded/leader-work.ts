@@ -28,7 +28,9 @@ export class LeaderWorks {
 
   /** Follows the node's role. */
   advance(): void {
-    const { isLeading, term } = this.#node.progress();
+    const { isLeading: hasRole, isRemoved, term } = this.#node.progress();
+    // A leader that has removed itself keeps its role until it has handed over.
+    const isLeading = hasRole && !isRemoved;
     if ((isLeading ? term : undefined) === this.#led?.term || this.#stop.signal.aborted) return;
     this.#led?.end.abort(new CairnError("not-leader", "this member no longer leads"));
     this.#led = isLeading ? { term, end: new AbortController() } : null;

@@ -101,6 +101,7 @@ export class CommandMachine<State extends CommandState = CommandState> implement
       throw new Error("the state machine has a method wake, but no property wakeAtMs");
     this.state = state;
     this.codecs = new CommandCodecs(options);
+    findWakeTime(state);
   }
 
   /** The time of the last batch. */
@@ -110,12 +111,8 @@ export class CommandMachine<State extends CommandState = CommandState> implement
 
   /** Infinity for never. */
   get wakeAtMs(): number {
-    if (this.#wakeAtMs !== undefined) return this.#wakeAtMs;
-    const atMs = this.state.wakeAtMs ?? Infinity;
-    if (typeof atMs !== "number" || Number.isNaN(atMs))
-      throw new Error(`wakeAtMs is ${atMs}, and must be a number or null`);
-    this.#wakeAtMs = atMs;
-    return atMs;
+    this.#wakeAtMs ??= findWakeTime(this.state);
+    return this.#wakeAtMs;
   }
 
   /** The number of batches that it has applied. */
@@ -247,6 +244,13 @@ export class CommandMachine<State extends CommandState = CommandState> implement
 }
 
 brand(CommandMachine, "CommandMachine");
+
+/** Infinity for never. Throws unless it is a number. */
+function findWakeTime(state: CommandState): number {
+  const atMs = state.wakeAtMs ?? Infinity;
+  if (typeof atMs === "number" && !Number.isNaN(atMs)) return atMs;
+  throw new Error(`wakeAtMs is ${atMs}, and must be a number or null`);
+}
 
 /** The command that the `apply` of a state takes. */
 export type CommandFor<State extends CommandState> = Parameters<State["apply"]>[0];

@@ -84,3 +84,24 @@ test("a member without a majority says that a command had no effect, and why", (
     },
     { machine: () => commands(new Words()), ...ONCE },
   ));
+
+test.each(["leader", "follower"])("a %s leaves, and its work ends", (role) =>
+  simulateApp(
+    CALM,
+    async ({ embed, cluster }) => {
+      const leader = await cluster.leader();
+      const isLeaving = (name: string) => (name === leader) === (role === "leader");
+      const leaving = await embed(cluster.names.find(isLeaving) as string);
+      const staying = await embed(cluster.names.find((name) => !isLeaving(name)) as string);
+      await leaving.submit("a");
+      const work = leaving.whileLeading(async () => {
+        for (;;) await leaving.submit("busy");
+      });
+      expect(await leaving.leave()).toEqual({ kind: "clean" });
+      await work;
+      expect(await staying.submit("b")).toBeGreaterThan(1);
+      expect(staying.status().members).toHaveLength(2);
+    },
+    { machine: () => commands(new Words()), ...ONCE },
+  ),
+);
