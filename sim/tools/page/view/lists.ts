@@ -95,8 +95,8 @@ function fold(all: readonly Caption[]): { explanation: Caption; times: number }[
     if (equal !== undefined) equal.times++;
     else if (lines.length === SHOWN) break;
     else {
-      if (explanation.weight > 1) since = lines.length;
       lines.push({ explanation, times: 1 });
+      if (explanation.weight > 1) since = lines.length;
     }
   }
   return lines;
