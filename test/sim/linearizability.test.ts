@@ -160,6 +160,16 @@ test("the steps grow with the length of a history, also with many unknown outcom
   expect(checkLinearizable(register, stale).verdict).toBe("fail");
 });
 
+test("many reads at once do not make the search explode", () => {
+  const reads = Array.from({ length: 200 }, (_, nth) => read(nth % 2, 2, 9));
+  const calls = [write(1, 1, 10), ...reads, read(0, 11, 12)];
+  const { verdict, contradiction } = checkLinearizable(register, calls);
+  expect([verdict, contradiction.length]).toEqual(["fail", 2]);
+  // A write of the present value fits at once, but may be needed later.
+  const late = [write(0, 1, 10), write(1, 2, 3), read(1, 4, 5), read(0, 6, 7)];
+  expect(checkLinearizable(register, late).verdict).toBe("pass");
+});
+
 test("a model can accept any of several results, and keep its state in a map", () => {
   const tokens: SequentialModel<Map<string, number>, string, unknown> = {
     init: new Map(),

@@ -3,6 +3,10 @@
 //
 // A position names the calls that are placed by those that are not: the open calls that overlap the
 // first open one. So its size follows the number of concurrent calls, not the length of the history.
+//
+// Concurrent reads would double the positions with each one. So the search branches only on calls that
+// change the state. A call that fits some state without changing it is marked as content, and leaves
+// when it is the first to end. Until then it may still be placed where it does change the state.
 
 import { isDeepStrictEqual } from "node:util";
 import {
@@ -35,7 +39,7 @@ interface Prefix {
   readonly state: ModelState;
   /** How many of the calls that returned have started before the first open one ends. */
   readonly started: number;
-  /** Those of them that are not placed, by their ends. */
+  /** Those of them that are not placed, by their ends. Each is twice its index, plus CONTENT. */
   readonly open: readonly number[];
   /** The calls with unknown outcomes that are placed. */
   readonly assumed: readonly number[];
@@ -43,7 +47,7 @@ interface Prefix {
   readonly parent: Prefix | null;
   /** The next prefix with the same hash in the memo. */
   sibling: Prefix | undefined;
-  /** How many of `open` the search has tried to place next. */
+  /** Which of `open` the search tries to place next. */
   tried: number;
 }
 
@@ -58,6 +62,9 @@ const LOOKS_PER_STEP = 8;
 /** The size of a prefix or a state, without its lists and texts. */
 const OBJECT_BYTES = 200;
 const POINTER_BYTES = 8;
+const CONTENT = 1;
+/** The first try of each prefix lets its first open call leave, if that is content. */
+const LEAVING = -1;
 const HASH_FACTOR = 0x9e3779b1;
 
 export class OrderSearch {
@@ -92,7 +99,8 @@ export class OrderSearch {
     this.#unknown = sorted.filter((call) => !hasReturned(call));
     this.#ends = this.#returned.map(endTime);
     const open: number[] = [];
-    const [state, started] = [this.#intern(model.init), this.#admit(open, 0)];
+    const state = this.#intern(model.init);
+    const started = this.#admit(open, 0, state);
     this.#best = {
       state,
       started,
@@ -101,14 +109,14 @@ export class OrderSearch {
       call: null,
       parent: null,
       sibling: undefined,
-      tried: 0,
+      tried: LEAVING,
     };
     this.#visit(this.#best);
   }
 
   /** The call whose end no order has got past. Ask after the search has failed. */
   get culprit(): RecordedCall {
-    return this.#returned[this.#best.open[0] as number] as RecordedCall;
+    return this.#findCall(this.#best.open[0] as number);
   }
 
   /** An order that gets as far as the culprit, and the state after it. */
@@ -128,22 +136,61 @@ export class OrderSearch {
       else if (prefix.tried < prefix.open.length) this.#place(prefix, prefix.tried++);
       else this.#assume(this.#stack.pop() as Prefix);
     }
+    // The explanation keeps a failed search while it runs others.
+    if (this.isLinearizable === false) this.#memo.clear();
     return this.isLinearizable;
   }
 
   #place(parent: Prefix, nth: number): void {
-    const call = this.#returned[parent.open[nth] as number] as RecordedCall;
-    const [next, result] = this.#step(parent.state, call.input, call.result);
-    if (!isSameResult(result, call.result)) {
-      if (call === this.#watched) this.#expect(result);
-      return;
-    }
-    const state = next === parent.state.value ? parent.state : this.#intern(next);
-    const open = parent.open.toSpliced(nth, 1);
-    const started = this.#admit(open, parent.started);
+    const [leaves, at] = [nth === LEAVING, Math.max(nth, 0)];
+    const entry = parent.open[at] as number;
+    if (leaves && (entry & CONTENT) === 0) return;
+    const state = leaves ? parent.state : this.#tryCall(parent.state, entry);
+    if (state === null || (state === parent.state && !leaves)) return;
+    const call = this.#findCall(entry);
+    const others = parent.open.toSpliced(at, 1);
+    const open = leaves ? others : this.#markContent(others, state);
+    const started = this.#admit(open, parent.started, state);
     this.#budget.left -= Math.floor(open.length / LOOKS_PER_STEP);
     const { assumed } = parent;
-    this.#visit({ state, started, open, assumed, call, parent, sibling: undefined, tried: 0 });
+    this.#visit({
+      state,
+      started,
+      open,
+      assumed,
+      call,
+      parent,
+      sibling: undefined,
+      tried: LEAVING,
+    });
+  }
+
+  /** The state after an open call; null if its result does not fit. */
+  #tryCall(state: ModelState, entry: number): ModelState | null {
+    const call = this.#findCall(entry);
+    const [next, result] = this.#step(state, call.input, call.result);
+    if (isSameResult(result, call.result)) return next === state.value ? state : this.#intern(next);
+    if (call === this.#watched) this.#expect(result);
+    return null;
+  }
+
+  /** Returns the same list if no further call is content with this state. */
+  #markContent<List extends readonly number[]>(open: List, state: ModelState): List | number[] {
+    let marked: number[] | undefined;
+    for (const [nth, entry] of open.entries())
+      if ((entry & CONTENT) === 0 && this.#tryCall(state, entry) === state) {
+        marked ??= [...open];
+        marked[nth] = entry | CONTENT;
+      }
+    return marked ?? open;
+  }
+
+  #findCall(entry: number): RecordedCall {
+    return this.#returned[entry >> 1] as RecordedCall;
+  }
+
+  #findEnd(entry: number | undefined): number {
+    return this.#ends[(entry as number) >> 1] as number;
   }
 
   /**
@@ -151,9 +198,10 @@ export class OrderSearch {
    * those that have the same effect without the call that was assumed just before.
    */
   #assume(parent: Prefix): void {
-    const { started, open, assumed: before } = parent;
-    const deadline = this.#ends[open[0] as number] as number;
-    const isChained = parent.parent?.open === open;
+    const { started, assumed: before } = parent;
+    const deadline = this.#findEnd(parent.open[0]);
+    // The call before was assumed too, and has made no call content.
+    const isChained = parent.parent?.open === parent.open;
     const shortcuts = isChained ? (parent.parent as Prefix).state.successors : [];
     let twins: Map<ModelState, unknown> | undefined;
     let nth = 0;
@@ -167,10 +215,19 @@ export class OrderSearch {
       this.#budget.left--;
       if (twins.has(state) && isDeepStrictEqual(twins.get(state), call.input)) continue;
       twins.set(state, call.input);
-      const assumed = [...before, nth];
-      const prefix = { state, started, open, assumed, call, parent, sibling: undefined, tried: 0 };
-      // PERF: most assumptions lead nowhere, so only chains of them are worth the memo's memory.
-      if (isChained) this.#visit(prefix);
+      const [assumed, open] = [[...before, nth], this.#markContent(parent.open, state)];
+      const prefix = {
+        state,
+        started,
+        open,
+        assumed,
+        call,
+        parent,
+        sibling: undefined,
+        tried: LEAVING,
+      };
+      // PERF: most assumptions lead nowhere, and are not worth the memo's memory.
+      if (isChained || open !== parent.open) this.#visit(prefix);
       else this.#stack.push(prefix);
     }
     this.#budget.left -= Math.ceil(nth / LOOKS_PER_STEP);
@@ -184,16 +241,15 @@ export class OrderSearch {
   }
 
   /** Adds the calls that start before the first open one ends. Returns the new count of started calls. */
-  #admit(open: number[], started: number): number {
-    const ends = this.#ends;
+  #admit(open: number[], started: number, state: ModelState): number {
     let next = started;
-    for (; next < ends.length; next++) {
-      const { start } = this.#returned[next] as RecordedCall;
-      if (open.length > 0 && start > (ends[open[0] as number] as number)) break;
+    for (; next < this.#returned.length; next++) {
+      const entry = 2 * next;
+      if (open.length > 0 && this.#findCall(entry).start > this.#findEnd(open[0])) break;
       let at = open.length;
-      for (; at > 0 && (ends[open[at - 1] as number] as number) > (ends[next] as number); at--)
+      for (; at > 0 && this.#findEnd(open[at - 1]) > this.#findEnd(entry); at--)
         open[at] = open[at - 1] as number;
-      open[at] = next;
+      open[at] = this.#tryCall(state, entry) === state ? entry | CONTENT : entry;
     }
     return next;
   }
@@ -205,7 +261,7 @@ export class OrderSearch {
       return;
     }
     let hash = Math.imul(state.id, HASH_FACTOR) ^ started;
-    for (const call of open) hash = Math.imul(hash ^ (hash >>> 15), HASH_FACTOR) ^ call;
+    for (const entry of open) hash = Math.imul(hash ^ (hash >>> 15), HASH_FACTOR) ^ (entry >> 1);
     hash >>= 1;
     prefix.sibling = this.#memo.get(hash);
     for (let known = prefix.sibling; known !== undefined; known = known.sibling) {
@@ -216,8 +272,7 @@ export class OrderSearch {
     this.#stack.push(prefix);
     this.#budget.left -=
       (OBJECT_BYTES + POINTER_BYTES * (open.length + assumed.length)) / BYTES_PER_STEP;
-    const bestEnd = this.#ends[this.#best.open[0] as number] as number;
-    if ((this.#ends[open[0] as number] as number) > bestEnd) this.#best = prefix;
+    if (this.#findEnd(open[0]) > this.#findEnd(this.#best.open[0])) this.#best = prefix;
   }
 
   #step(state: ModelState, input: unknown, seen: unknown): readonly [unknown, unknown] {
@@ -251,13 +306,15 @@ export class OrderSearch {
   }
 }
 
-/** True if `known` can go on in every way that `prefix` can. It has no further call assumed. */
+/** True if `known` can go on in every way that `prefix` can. It has no further call assumed, and no fewer content. */
 function covers(known: Prefix, prefix: Prefix): boolean {
   return (
     known.state === prefix.state &&
     known.started === prefix.started &&
     known.open.length === prefix.open.length &&
-    known.open.every((call, nth) => call === prefix.open[nth]) &&
+    known.open.every((entry, nth) =>
+      [entry, entry & ~CONTENT].includes(prefix.open[nth] as number),
+    ) &&
     (known.assumed === prefix.assumed ||
       known.assumed.every((call) => prefix.assumed.includes(call)))
   );
