@@ -49,7 +49,7 @@ function hasOrder(state: number, calls: readonly Call[]): boolean {
   });
 }
 
-test("it agrees with trying every order", () => {
+test("it agrees with trying every order", async () => {
   const value = fc.nat(2);
   const input = fc.oneof(
     fc.constant({}),
@@ -80,7 +80,7 @@ test("it agrees with trying every order", () => {
       seen[report.verdict]++;
     },
   );
-  fc.assert(property, { numRuns: cases(3000) });
+  await fc.assert(property, { numRuns: cases(3000) });
   expect(Math.min(seen.pass, seen.fail)).toBeGreaterThan(200);
 });
 
