@@ -5,7 +5,12 @@ import { HistoryRecorder, type HistoryRecorderOptions } from "../linearizability
 import { hasReturned, type SequentialModel } from "../linearizability/model.ts";
 import { CURRENT } from "./process.ts";
 import type { AppStory } from "./story/story.ts";
-import type { AppBreakage } from "./supervisor.ts";
+
+export type HistoryBreakage =
+  | { readonly code: "not-linearizable"; readonly cause: string; readonly svg: string | null }
+  | { readonly code: "unknown"; readonly cause: string }
+  /** The model has thrown. */
+  | { readonly code: "threw"; readonly cause: unknown };
 
 export class AppHistories {
   readonly #story: AppStory;
@@ -31,7 +36,7 @@ export class AppHistories {
   }
 
   /** After faults, a history in which no call has returned is no mistake of the test. */
-  check(hadFaults: boolean): AppBreakage | null {
+  check(hadFaults: boolean): HistoryBreakage | null {
     for (const history of this.#all) {
       if (hadFaults && !history.calls.some(hasReturned)) continue;
       try {

@@ -10,7 +10,7 @@ import {
 import { NeverReached, Waits } from "../../scripts/waits.ts";
 import { addressOf } from "../../world/server.ts";
 import type { World } from "../../world.ts";
-import { AppHistories } from "./app-histories.ts";
+import { AppHistories, type HistoryBreakage } from "./app-histories.ts";
 import type { AppMachines } from "./app-machines.ts";
 import type { AppFault } from "./app-plan.ts";
 import type { App, AppTools } from "./app-tools.ts";
@@ -27,8 +27,8 @@ export type AppBreakage =
   | { readonly code: "never-reached"; readonly cause: NeverReached }
   /** `spins`: the program has computed for too long in real time, so another run may differ. */
   | { readonly code: "never-ends"; readonly cause: string; readonly spins?: boolean }
-  | { readonly code: "not-linearizable"; readonly cause: string; readonly svg: string | null }
-  | { readonly code: "violation" | "machine" | "unknown"; readonly cause: string };
+  | HistoryBreakage
+  | { readonly code: "violation" | "machine"; readonly cause: string };
 
 interface Service {
   readonly name: string;
