@@ -91,7 +91,7 @@ test(
   alone(async (client, _, { connect }) => {
     await prepare(client);
     const [own, warned] = [connect(), warnings()];
-    await startAll(own, () => sleep(5000));
+    void (await startAll(own, () => sleep(5000)));
     const seen: unknown[] = [];
     const plain = own.group("a").work("jobs", async () => {
       await sleep(1000);

@@ -41,7 +41,7 @@ test(
     await fill(client, 2, 300);
     const { promise: released, resolve } = Promise.withResolvers<void>();
     const handle = ({ partition }: { partition: number }) => (partition ? released : sleep(1000));
-    client.group("g").work("jobs", handle, { concurrency: 2 });
+    void client.group("g").work("jobs", handle, { concurrency: 2 });
     await sleep(30_000);
     expect(await findStall(client)).toBeUndefined();
     await sleep(60_000);
@@ -78,7 +78,7 @@ test(
   alone(async (client) => {
     await fill(client, 1, 1);
     const options = { retries: 0, retryDelaysMs: [3_600_000], deadLetter: "dead", onError() {} };
-    client.group("g").work("jobs", throwing({}), options);
+    void client.group("g").work("jobs", throwing({}), options);
     await sleep(100_000);
     expect(await findStall(client)).toBeUndefined();
     await client.transaction(
@@ -105,7 +105,7 @@ test("a new leader knows since when, and learns the reason again", async () => {
     async ({ connect }) => {
       const [client, handler] = [connect(), throwing({ code: "ECONNRESET" })];
       await fill(client, 1, 1);
-      connect()
+      void connect()
         .group("g")
         .work("jobs", handler, { onError() {}, onState() {} });
       await sleep(25_000);
