@@ -134,8 +134,9 @@ dt { overflow-wrap: anywhere; }
   .record { display: flex; flex-wrap: wrap; gap: 0 8px; padding: 6px 4px; border-bottom: 1px solid var(--line); }
   .record td { padding: 0; border: 0; }
   .records:has(.state) td.time { width: auto; font-size: inherit; }
-  .record .partition::before { content: "Partition " / ""; color: var(--dim); }
-  .record .time { flex: 1 0 50%; text-align: right; }
+  .record .partition::before { content: "Part. " / ""; color: var(--dim); }
+  .record .offset::before { content: "offset " / ""; color: var(--dim); }
+  .record .time { flex: 1 0 45%; text-align: right; }
   .record :is(.size, .key:empty, .state:empty) { display: none; }
   .record .key { flex: 0 1 auto; max-width: 100%; font-weight: 600; }
   .record .value { flex: 1 0 50%; width: 0; }
