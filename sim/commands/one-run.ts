@@ -52,9 +52,10 @@ async function runAndPrint(
     for (const line of lines) print(line);
   };
   const heading = options.json === true ? [] : (isVerbose ? describePlan : summarizePlan)(plan);
-  // A fuzzer runs after the cluster, which has nothing to do with its failure.
-  const hasFuzzers = fuzzersOf(plan).length > 0;
-  if (!hasFuzzers) printAll(...heading);
+  // The heading waits if a failure may need little of it: that of a fuzzer, or one that is shrunk.
+  const mayShrink = options.shrink > 0 && !isVerbose;
+  const isHeadingLate = mayShrink || fuzzersOf(plan).length > 0;
+  if (!isHeadingLate) printAll(...heading);
   const [trace, summary, begun] = [new Trace(), new RunSummary(), new BegunFaults()];
   const began = performance.now();
   const watchers = [trace, summary, begun, ...observers];
@@ -72,8 +73,9 @@ async function runAndPrint(
   }
   const { violation } = report;
   const isOfCluster = violation?.fuzzer === undefined;
-  if (isOfCluster) {
-    if (hasFuzzers) printAll(...heading);
+  if (violation !== null && mayShrink) printAll(...describeLosses(report));
+  else if (isOfCluster) {
+    if (isHeadingLate) printAll(...heading);
     // The explanation of a failure has its own story.
     if (isVerbose || violation === null)
       printAll("", ...(isVerbose ? trace.lines(true) : trace.story()), "");

@@ -76,6 +76,7 @@ describe("a failure", () => {
     const { code, text } = await sim("--seed 17 --shrink 1");
     expect(code).toBe(1);
     expect(text).toMatch(/^The smaller plan has .* \(\d+ of \d+ events\)/m);
+    expect(text).not.toMatch(/^Workload|fuzzers|consumer|transaction|workers/im);
     const [, node] = /promise-append does not hold, at .* on (n\d)/.exec(text) ?? [];
     const events = `^Events of ${node}.*${node} +take +from n\\d: append-request.*${node} +send +to n\\d: append-reply`;
     expect(text).toMatch(new RegExp(`${events}.*^ {2}The rule: A node confirms`, "ms"));
@@ -150,7 +151,7 @@ describe("an endless loop", () => {
   test("fails a user's protocol with its seed", async () => {
     const program = `
       import { simulate } from "./dist/sim/sim.js";
-      process.exitCode = await simulate({ processes: 3, process: function spins() { for (;;); } });`;
+      process.exitCode = await simulate({ processes: 3, process: function spins() { for (;;); }, invariant: () => null });`;
     writeFileSync(path.join(folder, "protocol.mjs"), program);
     const { code, text } = await start(["protocol.mjs"], "3").ended;
     expect(text).toMatch(/at .*spins.*protocol\.mjs:3.*^FAIL seed 1: it does not end/ms);

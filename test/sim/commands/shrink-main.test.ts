@@ -4,11 +4,12 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { main } from "../../../sim/main.ts";
 import type { Observer, Stage, Violation } from "../../../sim/observe/observer.ts";
 import { decodePlan, type Plan, planOf } from "../../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../../sim/run.ts";
+import { shrinkWithinBudget } from "../../../sim/shrink/shrink-budget.ts";
 import { type RunPlan, shrinkFailure } from "../../../sim/shrink/shrink-failure.ts";
 import { applies } from "../../suites/mutants/catalogue.ts";
 
@@ -90,6 +91,23 @@ describe("npm run sim -- shrink", () => {
     const some = await run("shrink", "--plan", file, "--out", out, "--runs", "6");
     expect(some.lines.at(-1)).toMatch(/^SHRUNK .* ran out of runs \(--runs\)$/);
     expect(some.lines.at(-3)).toContain(`shrink --plan ${out}`);
+  });
+
+  test("gets the same plan however long its runs take", async () => {
+    const plan = planOf({ ...busy, healAtMs: 305, settleMs: 1, fuzzers: ["raft", "log"] });
+    const shrinkWith = async (runMs: number) => {
+      let nowMs = 0;
+      using _clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs);
+      const slowRun: RunPlan = (each, observers) => {
+        nowMs += runMs;
+        return runPlan(each, observers);
+      };
+      return (await shrinkWithinBudget(plan, slowRun, { seconds: 0.5, runs: 5000 }))?.shrunk;
+    };
+    const [idle, busyMachine] = [await shrinkWith(1), await shrinkWith(60_000)];
+    expect(idle).toMatchObject({ isSmaller: true, isMinimal: false });
+    expect(idle?.plan.fuzzers).toBeUndefined();
+    expect(busyMachine).toEqual(idle);
   });
 
   test("exits with 4 if nothing fails", async () => {
