@@ -17,6 +17,8 @@ export const STEP_MS: number = (((400 * 24 + 7) * 60 + 13) * 60 + 17) * 1000 + 1
 /** One lies before every entry. The others also give a test such as "is it a weekend" both answers. */
 const SHIFTS_MS = [-1, 1, 2, 3].map((steps) => steps * STEP_MS);
 const SHOWN_BYTES = 300;
+/** So many equal bytes are shown before the first difference. */
+const LEADING_BYTES = 60;
 
 /** One call of `apply`. */
 export interface AppliedStep {
@@ -29,7 +31,10 @@ export interface AppliedStep {
 
 export interface SnapshotSample {
   readonly crc: number;
+  /** Its beginning. */
   readonly excerpt: string;
+  /** Null once they have been dropped to save memory. */
+  bytes: Uint8Array | null;
 }
 
 export interface ClockVerdict {
@@ -79,11 +84,16 @@ export class MachineClock {
         firstDifference(first, this.#replay(parts, ms)) < 0;
       if (!repeats(now, 0) || !repeats(then, aheadMs))
         return { dependence: null, isUnchecked: true };
+      // A replay keeps the bytes of its last samples only.
+      const records = now[at]?.records;
+      const log = parts.log.slice(0, parts.log.findIndex((step) => step.records === records) + 1);
+      const [one, other] = [0, aheadMs].map((ms) => this.#replay({ ...parts, log }, ms)[at]);
+      const [first, second] = contrastSamples(one, other);
       const days = Math.trunc(Math.abs(aheadMs) / 86_400_000);
       const dependence = [
-        `The state machine reads the clock, and its state after ${now[at]?.records} depends on it:`,
-        `  applied now: ${now[at]?.excerpt}`,
-        `  applied ${days} days ${aheadMs < 0 ? "earlier" : "later"}: ${then[at]?.excerpt}`,
+        `The state machine reads the clock, and its state after ${records} depends on it:`,
+        `  applied now: ${first}`,
+        `  applied ${days} days ${aheadMs < 0 ? "earlier" : "later"}: ${second}`,
         `${CLOCK_ADVICE} Keep a node's own measurements out of the snapshot.`,
       ].join("\n");
       return { dependence, isUnchecked: false };
@@ -113,6 +123,7 @@ export class MachineClock {
       snapshotAfter(records, restored);
     };
     for (const applied of log) {
+      for (const sample of samples.slice(-2)) sample.bytes = null;
       try {
         this.run(() => step(applied), aheadMs);
       } catch (error) {
@@ -129,8 +140,25 @@ function firstDifference(one: Replay, other: Replay): number {
 }
 
 export function sampleOf(snapshot: Uint8Array): SnapshotSample {
-  const start = Buffer.from(snapshot.subarray(0, SHOWN_BYTES));
-  const shown = start.toString(start.some((byte) => byte < 9) ? "hex" : "utf8");
-  const excerpt = snapshot.length > SHOWN_BYTES ? `${shown}… (${snapshot.length} bytes)` : shown;
-  return { crc: crc32c(snapshot), excerpt };
+  return { crc: crc32c(snapshot), excerpt: showFrom(snapshot, 0), bytes: snapshot };
+}
+
+/** An excerpt of each, around the first byte in which they differ. */
+export function contrastSamples(one?: SnapshotSample, other?: SnapshotSample): [string, string] {
+  const [first, second] = [one?.bytes, other?.bytes];
+  if (!first || !second || Math.max(first.length, second.length) <= SHOWN_BYTES)
+    return [one?.excerpt ?? "nothing", other?.excerpt ?? "nothing"];
+  let at = 0;
+  while (at < first.length && first[at] === second[at]) at++;
+  const from = Math.max(0, at - LEADING_BYTES);
+  return [showFrom(first, from), `${showFrom(second, from)}; they first differ at byte ${at}`];
+}
+
+function showFrom(snapshot: Uint8Array, from: number): string {
+  const part = Buffer.from(snapshot.subarray(from, from + SHOWN_BYTES));
+  const isText = !part.some((byte) => byte < 9 || (byte > 13 && byte < 32));
+  const shown = part.toString(isText ? "utf8" : "hex");
+  if (part.length === snapshot.length) return shown;
+  const [before, after] = [from > 0 ? "…" : "", from + part.length < snapshot.length ? "…" : ""];
+  return `${before}${shown}${after} (${snapshot.length} bytes)`;
 }
