@@ -1,4 +1,4 @@
-// Tests the store against partitions and crashes: users on all members read and swap one key, and their
+// Tests the store against faults of nodes and links: users on all members read and swap one key, and their
 // calls must be linearizable. fast-check draws the plans of faults, and shrinks the first that fails.
 //
 //   node examples/key-value/property.ts 20
@@ -44,7 +44,9 @@ const app: App<ReturnType<typeof newMachine>> = async ({ embed, cluster, history
   await Promise.all(cluster.names.map(user));
 };
 
-const plans = appPlans(fc, { kinds: ["partition", "node-crash", "power-loss"] });
+const plans = appPlans(fc, {
+  kinds: ["partition", "node-crash", "power-loss", "node-pause", "lossy-links"],
+});
 const [numRuns = 20, seed = Date.now()] = process.argv.slice(2).map(Number);
 const property = fc.property(plans, async (plan) => {
   await simulateApp(plan, app, { machine: newMachine });

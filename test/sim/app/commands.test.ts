@@ -85,8 +85,8 @@ test("a member without a majority says that a command had no effect, and why", (
     { machine: () => commands(new Words()), ...ONCE },
   ));
 
-test.each(["leader", "follower"])("a %s leaves, and its work ends", (role) =>
-  simulateApp(
+test.each(["leader", "follower"])("a %s leaves, and its work ends", async (role) => {
+  await simulateApp(
     CALM,
     async ({ embed, cluster }) => {
       const leader = await cluster.leader();
@@ -103,5 +103,5 @@ test.each(["leader", "follower"])("a %s leaves, and its work ends", (role) =>
       expect(staying.status().members).toHaveLength(2);
     },
     { machine: () => commands(new Words()), ...ONCE },
-  ),
-);
+  );
+});
