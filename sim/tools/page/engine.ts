@@ -3,6 +3,7 @@
 
 import { plural } from "../../../src/core/base/encoding/counts.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
+import { withoutExpectations } from "../../expected/expectations.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { decodePlan, type Plan } from "../../plan/plan.ts";
 import { encodeBriefly } from "../../plan/plan-draft.ts";
@@ -96,9 +97,10 @@ class PageRun {
   readonly #prepared: ReturnType<typeof prepareRun>;
 
   constructor(whole: Plan) {
-    const { programs: _programs, oldData: _oldData, ...plan } = whole;
-    this.plan = plan;
+    const { programs: _programs, oldData: _oldData, ...rest } = whole;
     this.omitted = describeOmitted(whole);
+    const plan = this.omitted === "" ? rest : withoutExpectations(rest);
+    this.plan = plan;
     const { observers } = this.recorder;
     this.#prepared = withDeterminismGuard(() => prepareRun(plan, observers, null, null));
   }

@@ -208,7 +208,8 @@ test("the page's first seed, and those of the manual, have the digest of the com
 
 test("a run says which parts of its plan it lacks", () => {
   const programs = [{ kind: "producer", atMs: 500 }];
-  expect(runDraft({ programs }).omitted).toBe("its 1 client program");
+  const { omitted, ending } = runDraft({ programs, situation: ["does producer*"] });
+  expect([omitted, ending?.isGood]).toEqual(["its 1 client program", true]);
 });
 
 test.for(["2193isolate0_2413append_4597heal_6000end", "1500crash0_3000start0"])(

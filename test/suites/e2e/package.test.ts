@@ -273,7 +273,7 @@ describe("the packed package", () => {
 });
 
 describe("the packed command", () => {
-  const SCENARIO = "node_modules/cairnlog/scenarios/members/stopped-survivor.json";
+  const SCENARIO = "node_modules/cairnlog/scenarios/members/rolled-back-voter-waits.json";
   const start = (line: string) => {
     const main = join(packed, manifest.bin["cairn"] ?? "");
     return new Running(process.execPath, [main, ...line.split(" ")], { cwd: home });
