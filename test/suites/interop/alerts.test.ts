@@ -30,6 +30,7 @@ function promtool(text: readonly string[], input = ""): string {
 const OF_THE_LEADER: readonly [string, string, (minute: number) => number, 0 | "stale"][] = [
   ["cairn_raft_peer_lag_entries", 'peer="n9"', () => 20_000, "stale"],
   ["cairn_group_behind_records", 'group="g",topic="t"', (minute) => 2000 + minute, "stale"],
+  ["cairn_group_stuck_seconds", 'group="g",topic="t",reason="outage"', (at) => 60 * at, "stale"],
   ["cairn_group_members", 'group="g"', () => 1, "stale"],
   ["cairn_group_overdue_retries", 'group="g",topic="r"', () => 1, "stale"],
   ["cairn_dead_letters_waiting", 'topic="d"', () => 1, "stale"],
