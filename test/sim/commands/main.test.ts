@@ -213,8 +213,9 @@ describe("npm run sim", () => {
     const broken = await buildBroken({
       name: "plans-without-faults",
       file: "sim/plan/swarm.ts",
-      find: "mishaps: this.#faults.toSorted(",
-      replace: "mishaps: [].toSorted(",
+      find: "...(fuzzers.length > 0 ? { fuzzers } : {}),",
+      // Programs and fuzzers would only take time.
+      replace: "mishaps: [], finalBlackout: false, programs: [],",
     });
     onTestFinished(broken.remove);
     const args = ["--seeds", "20", "--profile", "one-node", "--verbose"];
