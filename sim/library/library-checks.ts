@@ -4,18 +4,20 @@ import { CairnError } from "../../src/client/errors.ts";
 import { Rejection } from "../../src/embedded/commands/rejection.ts";
 import type { AppliedRow, Ledger, LedgerCommand } from "./ledger.ts";
 
-export type LibraryProperty =
-  | "command-once"
-  | "command-result"
-  | "command-outcome"
-  | "command-order"
-  | "token-rises"
-  | "read-fresh"
-  | "read-writes-nothing"
-  | "lease-ends"
-  | "machine-woken"
-  | "work-while-leading"
-  | "removal-told";
+export const LIBRARY_PROPERTIES = [
+  "command-once",
+  "command-result",
+  "command-outcome",
+  "command-order",
+  "token-rises",
+  "read-fresh",
+  "read-writes-nothing",
+  "lease-ends",
+  "machine-woken",
+  "work-while-leading",
+  "removal-told",
+] as const;
+export type LibraryProperty = (typeof LIBRARY_PROPERTIES)[number];
 
 export class BrokenGuarantee extends Error {
   readonly property: LibraryProperty;

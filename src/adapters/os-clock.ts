@@ -48,7 +48,7 @@ export class OsClock implements Clock {
   /** The alarm for which the timer was set. */
   #timerAt: Instant = NEVER;
   #immediate: NodeJS.Immediate | null = null;
-  readonly #beforeRing: (() => void)[] = [];
+  readonly #beforeRing = new Set<() => void>();
   /** What the node gets now is handled by this turn, and needs no other one. */
   #isTurnBeginning = false;
   #closed = false;
@@ -87,7 +87,7 @@ export class OsClock implements Clock {
 
   /** As `wakeSoon`, and runs `run` once before the node's turn. */
   beforeTurn(run: () => void): void {
-    this.#beforeRing.push(run);
+    this.#beforeRing.add(run);
     if (this.#closed) this.#runBeforeRing();
     else this.wakeSoon();
   }
@@ -182,8 +182,12 @@ export class OsClock implements Clock {
   }
 
   #runBeforeRing(): void {
-    // A task may fail a request, whose caller then sends the next one.
-    while (this.#beforeRing.length > 0) this.#beforeRing.shift()?.();
+    if (this.#beforeRing.size === 0) return;
+    // A task may fail a request, whose caller then adds the next task. The loop runs that too.
+    for (const run of this.#beforeRing) {
+      this.#beforeRing.delete(run);
+      run();
+    }
   }
 
   /** Updates #underLoad and starts to count anew. */

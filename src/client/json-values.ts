@@ -28,7 +28,7 @@ export function encodeJson(value: unknown): string {
   const text = JSON.stringify(value);
   const loss = findLoss(value);
   if (loss === null) return text;
-  const remedy = "convert it, or give the topic another codec";
+  const remedy = "convert it, or use another codec";
   throw new Error(`value${loss.path} is ${loss.what}, which JSON cannot give back: ${remedy}`);
 }
 

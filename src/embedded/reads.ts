@@ -93,10 +93,17 @@ export class MachineReads {
       // A machine gets a transaction's records at its markers, which follow the decision.
       if (!owesMarkers) read.index ??= commitIndex;
       if (read.isSettled || isIncomplete || appliedIndex < (read.index ?? Infinity)) continue;
-      if (read.lastBatch >= timeKnownBefore) this.#submitter?.tickAfter(read.lastBatch);
+      if (read.lastBatch >= timeKnownBefore) this.#awaitTick(read);
       else answer(read);
     }
     this.#confirmed = this.#confirmed.filter(isWaiting);
+  }
+
+  #awaitTick(read: Read): void {
+    const why =
+      "the machine is overdue, because 1,000 calls of its wake have not moved wakeAtMs on";
+    if (this.#submitter?.isStuck) read.reject(new CairnError("malformed", `read: ${why}`));
+    else this.#submitter?.tickAfter(read.lastBatch);
   }
 }
 

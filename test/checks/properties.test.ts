@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { PROPERTIES } from "../../sim/checks/violation.ts";
+import { LIBRARY_PROPERTIES } from "../../sim/library/library-checks.ts";
 import { FUZZER_NAMES } from "../../sim/plan/plan.ts";
 import { MUTANTS } from "../suites/mutants/catalogue.ts";
 
@@ -36,5 +37,6 @@ test("every fuzzer has a canary", () => {
 });
 
 test("canaries name only properties that exist", () => {
-  expect(ofCanaries.filter((property) => !(property in PROPERTIES))).toEqual([]);
+  const known: string[] = [...Object.keys(PROPERTIES), ...LIBRARY_PROPERTIES];
+  expect(ofCanaries.filter((property) => !known.includes(property))).toEqual([]);
 });

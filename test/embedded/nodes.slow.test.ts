@@ -39,6 +39,7 @@ class List {
 }
 
 const newList = () => commands(new List());
+const listWith = (methods: object) => commands(Object.assign(new List(), methods));
 
 test("every member submits and reads, in the order of its calls and in few entries", async () => {
   const { nodes } = await startNodes(3, newList);
@@ -67,6 +68,7 @@ test("what is wrong with a call is said, and stops no member", async () => {
   const { endOffset } = (await node.client.describeTopic("cairn-commands")).partitions[0] ?? {};
   const refusals = [
     [node.submit(new Map() as never), "malformed", "a Map"],
+    [node.submit({ at: new Date() } as never), "malformed", "a Date"],
     [node.submit(undefined as never), "malformed", "undefined"],
     [node.submit("x".repeat(2 ** 21)), "record-too-large", "the most is"],
     [node.submit("x", { id: "" }), "malformed", "id"],
@@ -99,6 +101,12 @@ test("a silent cluster wakes its machines", async () => {
   const isCleared = ({ machine: { state } }: (typeof nodes)[0]) =>
     state.clearAtMs === null && state.items.length === 0;
   await expect.poll(() => nodes.every(isCleared)).toBe(true);
+});
+
+test("a read names a wake that does not move its time on", async () => {
+  const [node] = (await startNodes(1, () => listWith({ wake() {} }))).nodes;
+  await node?.submit({ clearInMs: 0 });
+  await expect(node?.read(() => 1)).rejects.toThrow("have not moved wakeAtMs on");
 });
 
 test("the leader's work moves with the leadership", async () => {
@@ -143,6 +151,7 @@ test("a member joins by a snapshot in pieces, restarts, and leaves", async () =>
   expect(second.machine.state.items.length).toBeGreaterThan(3000);
   expect(await second.read(sizes)).toEqual(expected);
   expect(await second.leave()).toEqual({ kind: "clean" });
+  await expect(start(1)).rejects.toThrow("n1 was removed from the cluster");
   expect(await first.submit("alone")).toBe(expected.length + 1);
 });
 
@@ -166,9 +175,16 @@ test("a member that was removed says so, until it is added again", async () => {
 test.each([
   [{}, "give the first members `peers`"],
   [{ peers: { a: "127.0.0.1:1" }, join: ["127.0.0.1:2"] }, "give the first members `peers`"],
+  [{ peers: { b: "127.0.0.1:1" } }, "include its own"],
+  [{ TLS: {} } as object, 'no option "TLS"'],
+  [
+    { join: ["127.0.0.1:2"], machine: listWith({ snapshot: () => "text" }) },
+    "must return a Uint8Array",
+  ],
+  [{ join: ["127.0.0.1:2"], machine: listWith({ async restore() {} }) }, "returned a promise"],
   [{ join: [] }, "join: expected the addresses"],
   [{ join: "127.0.0.1:2" as never }, "join: expected the addresses"],
-])("createNode refuses the members %j", async (members, why) => {
+])("createNode refuses wrong options: %#", async (members, why) => {
   const options = { name: "a", address: "127.0.0.1:1", dataDir: "unused", ...members };
   await expect(createNode(options)).rejects.toThrow(why);
 });

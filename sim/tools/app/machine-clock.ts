@@ -10,7 +10,7 @@ import type { Place } from "../../../src/core/state/topic-state.ts";
 import { copyPieces, joinPieces, restorePieces } from "./machine-snapshots.ts";
 
 export const CLOCK_ADVICE =
-  "A real node may apply an entry years later, so take the time from `head.timestamp`.";
+  "A real node may apply an entry years later, so take the time from `head.timestamp`, or from a command's `timeMs`.";
 
 /** All fields of a date differ after this time. */
 export const STEP_MS: number = (((400 * 24 + 7) * 60 + 13) * 60 + 17) * 1000 + 123;

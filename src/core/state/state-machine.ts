@@ -42,6 +42,10 @@ export type SnapshotPieces = () => Iterable<Uint8Array>;
 
 /** Throws when `machine` lacks a method. */
 export function checkStateMachine(machine: StateMachine): void {
+  if (typeof machine === "function" && !("snapshot" in machine))
+    throw new Error(
+      "the state machine must be an object, such as new Counter(), and not a class or function",
+    );
   for (const method of ["apply", "snapshot", "restore"] as const) {
     if (typeof machine?.[method] === "function") continue;
     throw new Error(`the state machine has no method ${method}`);
@@ -66,20 +70,20 @@ export function takeSnapshot(
   const snapshot: unknown = machine.snapshot();
   if (snapshot instanceof Uint8Array) return snapshot;
   if (typeof snapshot !== "function")
-    throw new Error("it returned no Uint8Array, and no function that yields the pieces");
+    throw new Error("snapshot() must return a Uint8Array, or a function that yields the pieces");
   if (machine.restorePiece !== undefined) return snapshot as SnapshotPieces;
-  throw new Error("it returned pieces, but the machine has no method restorePiece");
+  throw new Error("snapshot() returned pieces, but the machine has no method restorePiece");
 }
 
 /** Yields the pieces of a snapshot, of which bytes are the only one. Throws unless there is a first. */
 export function* readPieces(snapshot: Uint8Array | SnapshotPieces): Generator<Uint8Array> {
   let isEmpty = true;
   for (const piece of snapshot instanceof Uint8Array ? [snapshot] : snapshot()) {
-    if (!(piece instanceof Uint8Array)) throw new Error("one of its pieces is no Uint8Array");
+    if (!(piece instanceof Uint8Array)) throw new Error("a piece of the snapshot is no Uint8Array");
     isEmpty = false;
     yield piece;
   }
-  if (isEmpty) throw new Error("it yielded no piece, and `restore` needs the first");
+  if (isEmpty) throw new Error("the snapshot has no piece, and `restore` needs the first");
 }
 
 /** Gives the machine a piece after the first. */

@@ -29,11 +29,14 @@ const STORED_LENGTH_MAX = 64 * 1024;
 export class CommandCodecs {
   readonly #commands: RecordCodecs;
   readonly #results: RecordCodecs;
+  /** Nothing could then bring back the type that the machine expects. */
+  readonly #isPlainJson: boolean;
 
   constructor(options: CommandOptions<unknown, unknown>) {
     refuseUnknown("commands", options, ["codec", "schema", "resultCodec"]);
     const { resultCodec = "json", ...ofCommands } = options;
     this.#commands = new RecordCodecs(COMMAND_TOPIC, ofCommands);
+    this.#isPlainJson = (options.codec ?? "json") === "json" && options.schema === undefined;
     this.#results = new RecordCodecs(COMMAND_TOPIC, { codec: resultCodec });
   }
 
@@ -41,8 +44,11 @@ export class CommandCodecs {
   encode(command: unknown): Uint8Array {
     try {
       const bytes = Buffer.from(encodeWith(this.#commands, command));
-      this.decode(bytes);
-      return bytes;
+      const decoded = this.decode(bytes);
+      if (!this.#isPlainJson || isEqual(decoded, command)) return bytes;
+      throw new Error(
+        "JSON would change it, as it does a Date or a class: use plain data, or another codec",
+      );
     } catch (cause) {
       throw new CairnError("malformed", `submit: ${(cause as Error)?.message}`, { cause });
     }
@@ -67,10 +73,9 @@ export class CommandCodecs {
     }
   }
 
-  /** JSON leaves out the properties that are undefined, which read as undefined again. */
   #comesBack(stored: StoredOutcome, result: unknown): boolean {
     const loaded = this.load(stored);
-    return "result" in loaded && isDeepStrictEqual(loaded.result, withoutUndefined(result));
+    return "result" in loaded && isEqual(loaded.result, result);
   }
 
   load(stored: StoredOutcome): CommandOutcome {
@@ -90,11 +95,19 @@ export function resultLost(why: string): CairnError {
   return new CairnError("result-lost", `the command took effect, but its result is lost: ${why}`);
 }
 
-function withoutUndefined(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withoutUndefined);
-  if (value == null || Object.getPrototypeOf(value) !== Object.prototype) return value;
+/** JSON leaves out the properties that are undefined, which read as undefined again. */
+function isEqual(decoded: unknown, given: unknown): boolean {
+  return isDeepStrictEqual(decoded, given) || isDeepStrictEqual(decoded, asPlainData(given));
+}
+
+/** It also makes usual objects of those without a prototype or of another realm, and 0 of -0. */
+function asPlainData(value: unknown): unknown {
+  if (Array.isArray(value)) return Array.from(value, asPlainData);
+  if (typeof value !== "object" || value === null) return value === 0 ? 0 : value;
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return value;
   const defined = Object.entries(value).filter(([, part]) => part !== undefined);
-  return Object.fromEntries(defined.map(([name, part]) => [name, withoutUndefined(part)]));
+  return Object.fromEntries(defined.map(([name, part]) => [name, asPlainData(part)]));
 }
 
 function encodeWith(codecs: RecordCodecs, value: unknown): Uint8Array | string {

@@ -6,7 +6,7 @@
 import { brand } from "../../client/brands.ts";
 import { CairnError } from "../../client/errors.ts";
 import { asBuffer } from "../../client/record-codecs.ts";
-import type { FrozenBytes } from "../../core/base/encoding/bytes.ts";
+import { type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
 import type { EntryHead } from "../../core/entries/entry.ts";
 import {
@@ -89,6 +89,7 @@ export class CommandMachine<State extends CommandState = CommandState> implement
   #timeMs = 0;
   /** PERF: the state may search for it. Undefined until it is asked after a change. */
   #wakeAtMs: number | undefined;
+  #stuckAtMs: number | null = null;
   /** During a restore: the pieces with results that are to come. -1 once the state has its first piece. */
   #resultPiecesLeft = -1;
   readonly #events = new Map<string, SessionEvent[]>();
@@ -151,11 +152,18 @@ export class CommandMachine<State extends CommandState = CommandState> implement
     events?.push({ kind: "applied", number, timeMs, outcomes });
   }
 
+  /** Many calls of `wake` have left its time as it was, so further ticks would not help a read. */
+  get isStuck(): boolean {
+    return this.wakeAtMs === this.#stuckAtMs;
+  }
+
   #wake(): void {
+    const dueMs = this.wakeAtMs;
     for (let left = WAKES_MAX; left > 0 && this.wakeAtMs <= this.#timeMs; left--) {
       this.#wakeAtMs = undefined;
       assertNotPromise(this.state.wake?.(this.#timeMs));
     }
+    this.#stuckAtMs = dueMs <= this.#timeMs && this.wakeAtMs === dueMs ? dueMs : null;
   }
 
   #run({ value }: EncodedCommand): CommandOutcome {
@@ -198,6 +206,15 @@ export class CommandMachine<State extends CommandState = CommandState> implement
     const outcome = this.#run(command);
     this.#results.add([id, crc, this.#results.clockMs, this.codecs.store(outcome)]);
     return outcome;
+  }
+
+  /** Saves and restores the new machine. The first real snapshot may come after months, on all members at once. */
+  trySnapshot(): void {
+    const [first, ...rest] = readPieces(this.snapshot()).map((piece) =>
+      freeze(new Uint8Array(piece)),
+    );
+    this.restore(first as FrozenBytes);
+    for (const piece of rest) this.restorePiece(piece);
   }
 
   snapshot(): SnapshotPieces {

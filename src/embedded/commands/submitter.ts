@@ -209,6 +209,10 @@ export class Submitter {
     return this.#machine.wakeAtMs <= this.#machine.timeMs ? 0 : this.#lastApplied;
   }
 
+  get isStuck(): boolean {
+    return this.#machine.isStuck;
+  }
+
   #mayBeDue(): boolean {
     const { term, isIncomplete } = this.#node.progress();
     if (isIncomplete) return true;

@@ -133,7 +133,7 @@ describe("a machine that", () => {
     const { applier, failures } = withMachine({ snapshot });
     expect(applier.save()).toBeNull();
     expect(failures).toEqual([
-      "snapshot: it returned no Uint8Array, and no function that yields the pieces",
+      "snapshot: snapshot() must return a Uint8Array, or a function that yields the pieces",
     ]);
   });
 

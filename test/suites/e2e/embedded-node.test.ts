@@ -178,7 +178,7 @@ describe("an embedded node", () => {
     [{ peers: { solo: "10.0.0.1:1" }, address: "10.0.0.1:1" }, /loopback.*give tls/],
     [{ address: "127.0.0.1" }, /address: expected host:port/],
     [{ address: "127.0.0.1:1" }, /address: 127.0.0.1:1, but in peers/],
-    [{ name: "other" }, /peers: node-name is "other" \(createNode\), the list has solo/],
+    [{ name: "other" }, /peers: expected addresses by name that include its own: \{ other:/],
     [{ electionTimeoutMs: -1 }, /election-timeout-ms: /],
   ])("refuses %j", async (given, why) => {
     await expect(createNode(optionsOf(given))).rejects.toThrow(why);

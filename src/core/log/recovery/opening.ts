@@ -259,7 +259,10 @@ export function openedOf(directory: OpenDirectory): LogOpened {
     hardState: hardState.current.hardState,
     founding: hardState.current.founding,
     committed: hardState.current.committed,
-    checkpoint: checkpoints.newest,
+    checkpoint: checkpoints.newest && {
+      at: checkpoints.newest.at,
+      state: checkpoints.newest.state,
+    },
     skipped: checkpoints.skipped,
     base: start,
     startIndex: (start.index + 1) as LogIndex,
