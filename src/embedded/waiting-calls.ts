@@ -21,7 +21,7 @@ export abstract class WaitingCall {
   /** The fields that `WaitingCalls` sets. */
   timeoutMs = 0;
   deadlineMs = 0;
-  forget: (call: WaitingCall) => void = ignore;
+  forget: () => void = ignore;
   stopListening: () => void = ignore;
   readonly #resolve: (result: unknown) => void;
   readonly #reject: (error: unknown) => void;
@@ -47,16 +47,19 @@ export abstract class WaitingCall {
   abstract giveUp(error: CairnError): void;
 
   #settle(): void {
+    if (this.isSettled) return;
     this.isSettled = true;
     this.stopListening();
-    this.forget(this);
+    this.forget();
   }
 }
 
 function ignore(): void {}
 
 export class WaitingCalls {
-  readonly #calls = new Set<WaitingCall>();
+  /** PERF: a Set would cost a sixth of a read. Calls that have ended stay here until they are the most. */
+  #calls: WaitingCall[] = [];
+  #waitingCount = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerAtMs = Infinity;
   #refusal: (() => CairnError) | null = null;
@@ -76,7 +79,8 @@ export class WaitingCalls {
     call.timeoutMs = timeoutMs;
     call.deadlineMs = performance.now() + timeoutMs;
     call.forget = this.#forget;
-    this.#calls.add(call);
+    if (this.#calls.length > 2 * ++this.#waitingCount) this.#calls = this.#waiting();
+    this.#calls.push(call);
     this.#wakeAt(call.deadlineMs);
     return true;
   }
@@ -84,12 +88,16 @@ export class WaitingCalls {
   /** Ends all calls with such an error, and new ones too. Null accepts calls again. */
   refuse(refusal: (() => CairnError) | null): void {
     this.#refusal = refusal;
-    if (refusal !== null) for (const call of this.#calls) call.giveUp(refusal());
+    if (refusal !== null) for (const call of this.#waiting()) call.giveUp(refusal());
   }
 
-  readonly #forget = (call: WaitingCall): void => {
-    this.#calls.delete(call);
-    if (this.#calls.size > 0) return;
+  #waiting(): WaitingCall[] {
+    return this.#calls.filter(({ isSettled }) => !isSettled);
+  }
+
+  readonly #forget = (): void => {
+    if (--this.#waitingCount > 0) return;
+    this.#calls = [];
     clearTimeout(this.#timer);
     this.#timerAtMs = Infinity;
   };
@@ -106,7 +114,7 @@ export class WaitingCalls {
     const nowMs = performance.now();
     let nextMs = Infinity;
     this.#timerAtMs = Infinity;
-    for (const call of this.#calls) {
+    for (const call of this.#waiting()) {
       if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs);
       else call.giveUp(new CairnError("deadline-exceeded", `not done within ${call.timeoutMs} ms`));
     }

@@ -7,6 +7,7 @@
 //
 // With one batch in flight, commands keep the order of the calls, and a slower log gets larger batches.
 
+import type { BatchBounds } from "../../api/service/appends/message-limits.ts";
 import { statusOf } from "../../api/service/fault-status.ts";
 import { wrong } from "../../client/arguments.ts";
 import { CairnError, mayBeDone, remedyOf } from "../../client/errors.ts";
@@ -57,6 +58,8 @@ export class Submitter {
   readonly #queue = new CommandQueue();
   readonly #clock = new LogTimeEstimate();
   readonly #alarm = new Alarm(this.#clock, () => this.#tickIfIdle());
+  /** PERF: they are read once for each batch, and before a refusal. */
+  #bounds: BatchBounds | null = null;
   #flight: Flight | null = null;
   #lastApplied = 0;
   #seen = 0;
@@ -75,7 +78,9 @@ export class Submitter {
   submit(command: unknown, options: SubmitOptions): Promise<unknown> {
     const value = this.#machine.codecs.encode(command);
     const waiting = new WaitingCommand(value, encodeId(options.id), this.attempts);
-    this.#queue.checkSize(waiting, this.#node.requests.boundsFor(COMMAND_TOPIC));
+    if (this.#bounds === null || waiting.bytes > this.#bounds.recordBytesMax)
+      this.#bounds = this.#node.requests.boundsFor(COMMAND_TOPIC);
+    this.#queue.checkSize(waiting, this.#bounds);
     if (!this.#calls.add(waiting, options)) return waiting.promise;
     this.#queue.add(waiting);
     this.attempts.schedule();
@@ -111,7 +116,8 @@ export class Submitter {
     // A batch that nobody waits for is not repeated. If it arrives after the next one, it is ignored.
     if (flight?.commands.some(({ isSettled }) => !isSettled)) return flight;
     this.#flight = null;
-    const commands = this.#queue.take(this.#node.requests.boundsFor(COMMAND_TOPIC));
+    this.#bounds = this.#node.requests.boundsFor(COMMAND_TOPIC);
+    const commands = this.#queue.take(this.#bounds);
     if (commands.length === 0 && !this.#wantsTick) return null;
     this.#wantsTick = false;
     this.#flight = {
