@@ -62,6 +62,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     load: async () => (await import("./uses/uses.ts")).runUsesBench,
     parts: async () => (await import("./uses/uses.ts")).USES_PARTS,
   },
+  counts: {
+    what: "the bytes, promises, turns, ticks and reads of the clock that one small request costs a node",
+    load: async () => sized((await import("./counts/counts.ts")).runCountsBench),
+  },
   machine: {
     what: "commands and reads of an embedded machine beside hashicorp/raft, and a machine of 1 GiB; needs Go and 5 GB of memory",
     load: async () => (await import("./machine/machine.ts")).runMachineBench,
