@@ -14,6 +14,7 @@ import { OutcomeChecker } from "./outcome.ts";
 
 /** Stands for the manual's minute. A simulated disk is slow for the length of its rounds. */
 export const FREED_WITHIN_MS = 2400;
+const LOOK_EVERY_MICROS = 100_000;
 
 export function hasSmallDisks({ disk, options }: Plan): boolean {
   return disk.capacityBytes > 0 && options.workBytes !== null;
@@ -50,6 +51,7 @@ export class RoomToWork extends OutcomeChecker {
   readonly #stops = new Map<Computer, Stop>();
   /** A backup keeps files until its disk is full. */
   readonly #backedUp = new Set<Computer>();
+  readonly #nextLookAt = new Map<Computer, number>();
   /** The highest commit index that each node has sent or received since its start. */
   readonly #commits = new Map<Computer, number>();
   #isHealed = false;
@@ -134,11 +136,14 @@ export class RoomToWork extends OutcomeChecker {
 
   afterTurn(node: Computer): void {
     if (!this.#isHealed || this.#overrun.has(node) || node.isOutside) return;
+    const { now } = this.stage;
+    // PERF: a status for each turn took 3 % of a run. A stop is still followed turn by turn once it is seen.
+    if (!this.#stops.has(node) && now < (this.#nextLookAt.get(node) ?? 0)) return;
+    this.#nextLookAt.set(node, now + LOOK_EVERY_MICROS);
     if (node.host?.status().disk.room !== "full" || !this.truth.members.includes(node)) {
       this.#stops.delete(node);
       return;
     }
-    const { now } = this.stage;
     const stop = this.#stops.get(node) ?? {
       at: now,
       index: this.truth.committed.lastIndex,
