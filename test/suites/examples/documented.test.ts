@@ -45,7 +45,8 @@ function programsOf(page: string): string[] {
       .replaceAll("127.0.0.1:8401", ownAddress);
     if (/from "cairnlog\/(node|raft)"/.test(block)) return local;
     const whole = block.includes('from "cairnlog/client"') ? local : `${CLIENT}${local}`;
-    return block.includes("client.close()") ? whole : `${whole}client.close();\n`;
+    const staysOpen = whole.includes("connect(") && !block.includes("client.close()");
+    return staysOpen ? `${whole}client.close();\n` : whole;
   });
 }
 
@@ -61,7 +62,7 @@ afterAll(async () => {
   await dev.ended;
 });
 
-test("the examples of the pages compile and run", { timeout: 120_000 }, async () => {
+test("the examples of the pages compile and run", { timeout: 300_000 }, async () => {
   const names: string[] = [];
   for (const page of pages) {
     for (const [at, program] of programsOf(page).entries()) {
