@@ -1,8 +1,12 @@
 // `npm run bench -- NAME`: runs one benchmark and prints its table, or one JSON object per line.
+// pages.ts describes how `--write` puts the table into the manual.
 
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import path from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
 import type { FootprintFlags } from "./footprint/footprint.ts";
 import type { KafkaFlags } from "./kafka/kafka.ts";
+import { describeRun, parseRows, type SavedRow, writePages } from "./pages.ts";
 import { type Row, type Size, table } from "./row.ts";
 import type { TopicsFlags } from "./topics.ts";
 import type { UsesFlags } from "./uses/uses.ts";
@@ -133,12 +137,16 @@ const BENCHES: Readonly<Record<string, Listed>> = {
 
 const COMPARING = ["cluster", "footprint", "kafka", "small", "start", "uses"];
 const EXIT_USAGE = 64;
+const ROOT = path.dirname(import.meta.dirname);
+const SAVED_RUNS = path.join(ROOT, "node_modules/.cache/bench");
 
 interface Options extends TopicsFlags, KafkaFlags, FootprintFlags, UsesFlags {
   readonly json: boolean;
   readonly quick: boolean;
   readonly long: boolean;
   readonly only?: string;
+  readonly write: boolean;
+  readonly from?: string;
 }
 
 function positive(text: string): number {
@@ -155,6 +163,8 @@ async function main(): Promise<void> {
         .join("\n"),
     )
     .option("--json", "one JSON object a line", false)
+    .option("--write", "replace the tables of this run in the manual", false)
+    .option("--from <file>", "measure nothing, and take the rows of a saved run or of --json")
     .option("--quick", "shorter runs, for a first look", false)
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
@@ -199,23 +209,50 @@ async function main(): Promise<void> {
     process.exitCode = EXIT_USAGE;
     return;
   }
-  const { json, quick, long, against, rounds, only: wanted } = command.opts<Options>();
-  const only = wanted?.split(",") ?? null;
-  const wrong = await wrongUsage(name, bench, command.opts<Options>());
+  const options = command.opts<Options>();
+  const wrong = await wrongUsage(name, bench, options);
   if (wrong !== null) {
     process.stderr.write(`${wrong}\n`);
     process.exitCode = EXIT_USAGE;
     return;
   }
-  if (!json) process.stdout.write(`${name}: ${bench.what}\n`);
-  const size = long ? "long" : quick ? "quick" : "usual";
-  const run = await bench.load();
+  if (!options.json) process.stdout.write(`${name}: ${bench.what}\n`);
   const rows =
+    options.from === undefined
+      ? await measure(name, bench, options)
+      : parseRows(readFileSync(options.from, "utf8")).filter((row) => row.run.name === name);
+  if (rows.length > 0) process.stdout.write(`${options.json ? jsonLines(rows) : table(rows)}\n`);
+  if (options.write) write(rows);
+}
+
+const jsonLines = (rows: readonly Row[]): string =>
+  rows.map((row) => JSON.stringify(row)).join("\n");
+
+/** Runs the benchmark, and saves its rows. */
+async function measure(name: string, bench: Listed, options: Options): Promise<SavedRow[]> {
+  const { quick, long, against, rounds } = options;
+  const only = options.only?.split(",") ?? null;
+  const size = long ? "long" : quick ? "quick" : "usual";
+  const measured =
     against === undefined || name !== "cluster"
-      ? await run(size, only, command.opts<Options>())
+      ? await (await bench.load())(size, only, options)
       : await (await import("./cluster.ts")).runAgainst(against, size, only, rounds);
-  const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
-  if (rows.length > 0) process.stdout.write(`${text}\n`);
+  const run = describeRun(name, ROOT);
+  const rows = measured.map((row) => ({ ...row, run }));
+  const file = path.join(SAVED_RUNS, `${name}-${Date.now()}.jsonl`);
+  mkdirSync(SAVED_RUNS, { recursive: true });
+  writeFileSync(file, `${jsonLines(rows)}\n`);
+  process.stderr.write(`saved the rows in ${path.relative(ROOT, file)}\n`);
+  return rows;
+}
+
+function write(rows: readonly SavedRow[]): void {
+  const { written, missing } = writePages(ROOT, rows);
+  process.stderr.write(written.length > 0 ? `wrote ${written.join(", ")}\n` : "no page changed\n");
+  for (const block of missing) {
+    process.stderr.write(`no page has <!-- bench ${block} -->: add it, and use --from --write\n`);
+    process.exitCode = 1;
+  }
 }
 
 /** What is wrong with the arguments for this benchmark; null if nothing is. */

@@ -15,6 +15,17 @@ export interface Row {
   readonly ratio: number | null;
   /** The least and the greatest ratio of a round, if two builds took turns. */
   readonly ratioRange?: readonly [number, number];
+  /** The table of the manual that shows the row. See pages.ts. */
+  readonly block?: string;
+  /** The row's column in that table. Rows with the same `case` then share a line. */
+  readonly column?: string;
+  /** The other systems of the run, with their versions. */
+  readonly peers?: readonly string[];
+}
+
+/** Marks rows for a table of the manual. */
+export function inBlock(block: string, rows: readonly Row[], peers: readonly string[] = []): Row[] {
+  return rows.map((one) => ({ ...one, block, peers }));
 }
 
 /** A row with its ratio. */
@@ -39,7 +50,7 @@ export function readable(value: number): string {
 /** The rows as an aligned table. */
 export function table(rows: readonly Row[]): string {
   const cells = rows.map((one) => [
-    one.case,
+    one.column === undefined ? one.case : `${one.case}: ${one.column}`,
     `${readable(one.value)} ${one.unit}`,
     one.ratio === null ? "" : `${one.ratio.toFixed(2)} x`,
     one.ratioRange?.map((ratio) => ratio.toFixed(2)).join(" to ") ?? "",
