@@ -2,8 +2,8 @@
 
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { Frames } from "../../src/api/kafka/broker/frames.ts";
+import { decodeResponse, encodeRequest } from "../../src/api/kafka/protocol/client-messages.ts";
 import { ApiVersions } from "../../src/api/kafka/protocol/cluster-apis.ts";
-import { decodeResponse, encodeRequest } from "../../src/api/kafka/protocol/messages.ts";
 import type { Api, DecodedOf, GivenOf } from "../../src/api/kafka/protocol/schema.ts";
 
 /** The broker has answered with an error code, or has closed the connection. */

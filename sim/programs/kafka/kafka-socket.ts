@@ -3,12 +3,8 @@
 
 import type { Connection as BrokerSide } from "../../../src/api/kafka/broker/connection.ts";
 import type { Listener } from "../../../src/api/kafka/broker/listener.ts";
-import {
-  decodeResponse,
-  encodeRequest,
-  readRequest,
-  readRequestHeader,
-} from "../../../src/api/kafka/protocol/messages.ts";
+import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/client-messages.ts";
+import { readRequest, readRequestHeader } from "../../../src/api/kafka/protocol/messages.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { Reader } from "../../../src/api/kafka/protocol/wire.ts";
 import { assert } from "../../../src/core/base/assert.ts";

@@ -3,8 +3,8 @@
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Frames } from "../../api/kafka/broker/frames.ts";
+import { decodeResponse, encodeRequest } from "../../api/kafka/protocol/client-messages.ts";
 import { ApiVersions, Metadata } from "../../api/kafka/protocol/cluster-apis.ts";
-import { decodeResponse, encodeRequest } from "../../api/kafka/protocol/messages.ts";
 import type { Api, DecodedOf, GivenOf } from "../../api/kafka/protocol/schema.ts";
 import { splitHostPort } from "../../core/base/address.ts";
 import { visible } from "../../core/base/encoding/visible-text.ts";

@@ -3,9 +3,9 @@
 
 import { connect } from "node:net";
 import { Frames } from "../../api/kafka/broker/frames.ts";
+import { decodeResponse, encodeRequest } from "../../api/kafka/protocol/client-messages.ts";
 import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
 import { LeaveGroup } from "../../api/kafka/protocol/group-apis.ts";
-import { decodeResponse, encodeRequest } from "../../api/kafka/protocol/messages.ts";
 import { jsonOf } from "../../terminal/notation/record-json.ts";
 import type { ClientView } from "../proxy/client-view.ts";
 import { LOOPBACK, portOf } from "../proxy/proxy-server.ts";

@@ -1,6 +1,7 @@
 // Reads the messages of one Kafka client process. It names the points that they pass, remembers the
 // client's groups and transactions, and replaces the brokers' ports with those of the proxy.
 
+import { decodeResponse } from "../../api/kafka/protocol/client-messages.ts";
 import { ApiVersions, DescribeCluster, Metadata } from "../../api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
 import {
@@ -11,7 +12,6 @@ import {
   OffsetFetch,
 } from "../../api/kafka/protocol/group-apis.ts";
 import {
-  decodeResponse,
   encodeResponse,
   readRequest,
   readRequestHeader,

@@ -9,6 +9,7 @@ import {
   serve,
 } from "../../../src/api/kafka/broker/handler.ts";
 import { forAnyone } from "../../../src/api/kafka/broker/rights.ts";
+import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/client-messages.ts";
 import {
   ApiVersions,
   Metadata,
@@ -16,7 +17,6 @@ import {
   SaslHandshake,
 } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
-import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/messages.ts";
 import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import { ResponseMemory } from "../../../src/api/service/memory/responses.ts";

@@ -14,15 +14,14 @@ import {
 import { TimeIndex } from "../../../src/api/kafka/broker/records/time-index.ts";
 import { UnstoredBatches } from "../../../src/api/kafka/broker/records/unstored-batches.ts";
 import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
+import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/client-messages.ts";
 import {
-  decodeResponse,
-  encodeRequest,
-  encodeResponseInSteps,
   readRequestHeader,
   readRequestInSteps,
+  writeResponseInSteps,
 } from "../../../src/api/kafka/protocol/messages.ts";
 import type { Api, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
-import { Reader } from "../../../src/api/kafka/protocol/wire.ts";
+import { Reader, Writer } from "../../../src/api/kafka/protocol/wire.ts";
 import { Responses } from "../../../src/api/service/memory/responses.ts";
 import { andThen } from "../../../src/api/service/slices.ts";
 import { type Instant, millis, type WallMs } from "../../../src/core/base/ids.ts";
@@ -91,7 +90,8 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     const reply = await run(andThen(reading, (read) => handler?.handle(read, call as KafkaCall)));
     call.responses?.release();
     if (reply instanceof Disconnect) throw new Disconnected(reply.why);
-    const { parts } = await slices.run(encodeResponseInSteps(api, header, reply));
-    return decodeResponse(api, version, unframed(parts)).response;
+    const writer = new Writer();
+    await slices.run(writeResponseInSteps(writer, api, header, reply));
+    return decodeResponse(api, version, unframed(writer.finish())).response;
   };
 }

@@ -2,11 +2,10 @@
 
 import { expect, onTestFinished, test } from "vitest";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
+import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/client-messages.ts";
 import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { JoinGroup, SyncGroup } from "../../../src/api/kafka/protocol/group-apis.ts";
 import {
-  decodeResponse,
-  encodeRequest,
   encodeResponse,
   readRequest,
   readRequestHeader,

@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { usualVersionOf } from "../../../sim/programs/kafka/usual-version.ts";
 import { Frames } from "../../../src/api/kafka/broker/frames.ts";
-import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/messages.ts";
+import { decodeResponse, encodeRequest } from "../../../src/api/kafka/protocol/client-messages.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 
 export class RawClient {

@@ -10,13 +10,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
+import { encodeRequest } from "../../../src/api/kafka/protocol/client-messages.ts";
 import {
   ApiVersions,
   SaslAuthenticate,
   SaslHandshake,
 } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
-import { encodeRequest } from "../../../src/api/kafka/protocol/messages.ts";
 import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { concat } from "../../../src/core/base/encoding/bytes.ts";
 import { RawClient } from "../../api/kafka/raw-client.ts";

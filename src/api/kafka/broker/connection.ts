@@ -10,10 +10,10 @@ import { ApiVersions } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import {
   encodeResponse,
-  encodeResponseInSteps,
   type RequestHeader,
   readRequestHeader,
   readRequestInSteps,
+  writeResponseInSteps,
 } from "../protocol/messages.ts";
 import type { Api } from "../protocol/schema.ts";
 import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
@@ -376,8 +376,11 @@ export class Connection {
         ...this.#shared.context,
       };
       const retriable = responseWithoutLeader(api, request, call);
-      if (retriable !== null)
-        return (await slices.run(encodeResponseInSteps(api, header, retriable))).parts;
+      const writer = new Writer();
+      if (retriable !== null) {
+        await slices.run(writeResponseInSteps(writer, api, header, retriable));
+        return writer.finish();
+      }
       const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
       if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
       ended = this.#shared.watcher?.(caller);
@@ -388,9 +391,9 @@ export class Connection {
         result = reply ?? ERROR.none;
         return reply ?? [];
       }
-      const response = await slices.run(encodeResponseInSteps(api, header, reply));
-      result = response.errorCode;
-      return response.parts;
+      await slices.run(writeResponseInSteps(writer, api, header, reply));
+      result = writer.errorCode;
+      return writer.finish();
     } catch (error) {
       if (error instanceof RightUnknown) return this.#refuse(error.message);
       if (!(error instanceof MalformedMessage)) throw error;
@@ -424,7 +427,7 @@ export class Connection {
     if (reply instanceof Disconnect) return reply;
     const { errorCode, authBytes = EMPTY_BYTES } = reply;
     const writer = new Writer();
-    writer.bytes(authBytes);
+    writer.raw(authBytes);
     return errorCode === undefined ? writer.finish() : [];
   }
 

@@ -14,13 +14,8 @@ import { clusterNeed, topicNeed } from "../../service/access.ts";
 import type { TopicListing } from "../../service/requests/topics.ts";
 import { DescribeCluster, DescribeTopicPartitions, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
-import {
-  type Item,
-  LazyList,
-  NO_UUID,
-  type RequestOf,
-  type ResponseOf,
-} from "../protocol/schema.ts";
+import { type Item, NO_UUID, type RequestOf, type ResponseOf } from "../protocol/schema.ts";
+import { LazyList } from "../protocol/wire.ts";
 import { changeTopic } from "./admin/results.ts";
 import { isInternal, isReserved } from "./built-in-topics.ts";
 import { mayBeKafkajs } from "./client-kinds.ts";

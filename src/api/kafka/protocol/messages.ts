@@ -1,18 +1,12 @@
-// Whole requests and responses, with their headers. Encoders write the size that precedes a message
+// The broker's side of whole messages, with their headers. Encoders write the size that precedes a message
 // on the wire. Decoders take the bytes after it, and throw MalformedMessage.
 
 import { decodeUtf8Lossy } from "../../../core/base/encoding/utf8.ts";
 import { type Steps, withoutPauses } from "../../../core/base/steps.ts";
 import { ApiVersions } from "./cluster-apis.ts";
-import {
-  type Api,
-  type DecodedOf,
-  type GivenOf,
-  type RequestOf,
-  type ResponseOf,
-  string,
-} from "./schema.ts";
-import { Reader, Writer } from "./wire.ts";
+import { REQUEST_DECODERS, RESPONSE_ENCODERS } from "./generated/broker.ts";
+import type { Api, RequestOf, ResponseOf } from "./schema.ts";
+import { findCodec, isFlexible, type Reader, Writer } from "./wire.ts";
 
 export interface RequestHeader {
   readonly key: number;
@@ -37,9 +31,9 @@ export function readRequestInSteps<Of extends Api>(
   api: Of,
   version: number,
 ): Steps<RequestOf<Of>> {
-  useVersion(reader, api, version);
-  reader.skipTaggedFields();
-  return api.request.readInSteps(reader);
+  reader.isFlexible = isFlexible(api, version);
+  reader.end();
+  return findCodec(REQUEST_DECODERS, api)(reader, version);
 }
 
 export function readRequest<Of extends Api>(
@@ -50,42 +44,20 @@ export function readRequest<Of extends Api>(
   return withoutPauses(readRequestInSteps(reader, api, version));
 }
 
-export function encodeRequest<Of extends Api>(
-  api: Of,
-  { version, correlationId, clientId }: Omit<RequestHeader, "key">,
-  request: GivenOf<Of["request"]>,
-): Uint8Array[] {
-  const writer = new Writer();
-  writer.int16(api.key);
-  writer.int16(version);
-  writer.int32(correlationId);
-  string.write(writer, clientId);
-  useVersion(writer, api, version);
-  writer.taggedCount(0);
-  api.request.write(writer, request);
-  return writer.finish();
-}
-
 type ResponseHeader = Pick<RequestHeader, "version" | "correlationId">;
 
-export interface EncodedResponse {
-  readonly parts: Uint8Array[];
-  /** The first error code in the response, or 0. */
-  readonly errorCode: number;
-}
-
-export function* encodeResponseInSteps<Of extends Api>(
+/** Writes a whole response. The writer then has its parts and its first error code. */
+export function writeResponseInSteps<Of extends Api>(
+  writer: Writer,
   api: Of,
   { version, correlationId }: ResponseHeader,
   response: ResponseOf<Of>,
-): Steps<EncodedResponse> {
-  const writer = new Writer();
-  useVersion(writer, api, version);
+): Steps<void> {
+  writer.isFlexible = isFlexible(api, version);
   writer.int32(correlationId);
   // A client reads this header before it knows which versions the broker has.
-  if (api.key !== ApiVersions.key) writer.taggedCount(0);
-  yield* api.response.writeInSteps(writer, response);
-  return { parts: writer.finish(), errorCode: writer.errorCode };
+  if (api.key !== ApiVersions.key) writer.end();
+  return findCodec(RESPONSE_ENCODERS, api)(writer, version, response);
 }
 
 export function encodeResponse<Of extends Api>(
@@ -93,22 +65,7 @@ export function encodeResponse<Of extends Api>(
   header: ResponseHeader,
   response: ResponseOf<Of>,
 ): Uint8Array[] {
-  return withoutPauses(encodeResponseInSteps(api, header, response)).parts;
-}
-
-export function decodeResponse<Of extends Api>(
-  api: Of,
-  version: number,
-  bytes: Uint8Array,
-): { readonly correlationId: number; readonly response: DecodedOf<Of["response"]> } {
-  const reader = new Reader(bytes);
-  useVersion(reader, api, version);
-  const correlationId = reader.int32();
-  if (api.key !== ApiVersions.key) reader.skipTaggedFields();
-  return { correlationId, response: api.response.read(reader) };
-}
-
-function useVersion(codec: Reader | Writer, { flexibleSince }: Api, version: number): void {
-  codec.version = version;
-  codec.isFlexible = flexibleSince !== null && version >= flexibleSince;
+  const writer = new Writer();
+  withoutPauses(writeResponseInSteps(writer, api, header, response));
+  return writer.finish();
 }

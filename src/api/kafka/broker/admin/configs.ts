@@ -5,12 +5,13 @@ import { isFault } from "../../../../core/base/faults.ts";
 import { newSettingsIn } from "../../../../core/entries/cluster-settings.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
-import { type Item, LazyList, type RequestOf } from "../../protocol/schema.ts";
+import type { Item, RequestOf } from "../../protocol/schema.ts";
 import {
   AlterConfigs,
   DescribeConfigs,
   IncrementalAlterConfigs,
 } from "../../protocol/topic-apis.ts";
+import { LazyList } from "../../protocol/wire.ts";
 import type { TopicCatalogue } from "../cluster.ts";
 import { type KafkaFault, type Result, refused } from "../errors.ts";
 import type { ApiHandler, KafkaCall, Reply } from "../handler.ts";

@@ -10,8 +10,9 @@ import {
   PARTITIONS_MAX,
 } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
-import { type Item, LazyList, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
+import { type Item, NO_UUID, type RequestOf } from "../../protocol/schema.ts";
 import { CreatePartitions, CreateTopics, DeleteTopics } from "../../protocol/topic-apis.ts";
+import { LazyList } from "../../protocol/wire.ts";
 import {
   type Cluster,
   currentTopics,
