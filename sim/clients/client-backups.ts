@@ -7,7 +7,7 @@ import {
   NOTHING_KNOWN,
 } from "../../src/api/backup-format/files.ts";
 import type { ArchivedFile } from "../../src/api/backup-format/source.ts";
-import { headOf, joined } from "../../src/api/service/requests/backups.ts";
+import { headOf, sliced } from "../../src/api/service/requests/backups.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { BackupCopy } from "../../src/backup/take.ts";
 import { Failure } from "../../src/core/base/failure.ts";
@@ -114,7 +114,7 @@ export class ClientBackups {
   #took(way: UnderWay, part: BackupPart): void {
     const isIncremental = way.planned.incremental === true;
     if (isIncremental) way.parts.push(part);
-    else way.pieces.push(...joined(way.writer.take(part)));
+    else way.pieces.push(...sliced(way.writer.take(part)));
     if (part.kind !== "end") {
       this.#next(way);
       return;

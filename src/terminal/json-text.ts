@@ -13,6 +13,7 @@ const ESCAPES = Buffer.from('"\\/bfnrt');
 const SCALAR = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
 /** Longer numbers count as invalid, so that no long text is built for them. */
 const SCALAR_BYTES_MAX = 10_000;
+const SHORT_STRING_BYTES = 24;
 
 /** Whether the bytes are one JSON value in UTF-8, nested at most 1,000 deep. */
 export function isJson(bytes: Buffer): boolean {
@@ -23,46 +24,74 @@ export function isJson(bytes: Buffer): boolean {
 /** The members of a valid value, as views; null unless it is an object. */
 export function splitObject(json: Buffer): Iterable<[name: string, value: Buffer]> | null {
   const at = skipSpace(json, 0);
-  return json[at] === OPEN_OBJECT ? members(splitAt(json, at)) : null;
+  return json[at] === OPEN_OBJECT ? splitMembers(json, at) : null;
 }
 
 /** The items of a valid value, as views; null unless it is an array. */
 export function splitArray(json: Buffer): Iterable<Buffer> | null {
   const at = skipSpace(json, 0);
-  return json[at] === OPEN_ARRAY ? splitAt(json, at) : null;
+  return json[at] === OPEN_ARRAY ? splitItems(json, at) : null;
 }
 
 /** The string, number, boolean or null in a part of a valid value; undefined for any other. */
 export function parseScalar(json: Buffer): string | number | boolean | null | undefined {
+  if (json[0] === QUOTE) return parseString(json, 0, json.length);
   return json[0] === OPEN_ARRAY || json[0] === OPEN_OBJECT
     ? undefined
     : JSON.parse(json.toString());
 }
 
-function* members(parts: Generator<Buffer>): Generator<[string, Buffer]> {
-  for (const name of parts) yield [JSON.parse(name.toString()), parts.next().value];
+function parseString(json: Buffer, start: number, end: number): string {
+  const inner = json.toString("utf8", start + 1, end - 1);
+  return inner.includes("\\") ? JSON.parse(`"${inner}"`) : inner;
 }
 
-/** Yields the values in the container that opens at `from`. The names of an object count as values. */
-function* splitAt(json: Buffer, from: number): Generator<Buffer> {
-  const closing = (json[from] as number) + TO_CLOSING;
-  for (let at = skipSpace(json, from + 1); json[at] !== closing;) {
+/** Yields the members of the object that opens at `from`. */
+function* splitMembers(json: Buffer, from: number): Generator<[string, Buffer]> {
+  for (let at = skipSpace(json, from + 1); json[at] === QUOTE;) {
+    const nameEnd = skipValidString(json, at);
+    const start = skipSeparator(json, nameEnd);
+    const end = skipValidValue(json, start);
+    yield [parseString(json, at, nameEnd), json.subarray(start, end)];
+    at = skipSeparator(json, end);
+  }
+}
+
+/** Yields the items of the array that opens at `from`. */
+function* splitItems(json: Buffer, from: number): Generator<Buffer> {
+  for (let at = skipSpace(json, from + 1); !isClosing(json[at] as number);) {
     const end = skipValidValue(json, at);
     yield json.subarray(at, end);
-    at = skipSpace(json, end);
-    if (json[at] !== closing) at = skipSpace(json, at + 1);
+    at = skipSeparator(json, end);
+  }
+}
+
+/** Skips a comma or a colon, if there is one, and the space around it. */
+function skipSeparator(json: Buffer, from: number): number {
+  const at = skipSpace(json, from);
+  return json[at] === COMMA || json[at] === COLON ? skipSpace(json, at + 1) : at;
+}
+
+/** PERF: native code searches a long string faster, but its call costs as much as a short one. */
+function skipValidString(json: Buffer, from: number): number {
+  for (let at = from + 1; ;) {
+    for (const end = at + SHORT_STRING_BYTES; at < end; at += json[at] === BACKSLASH ? 2 : 1)
+      if (json[at] === QUOTE) return at + 1;
+    const searchedFrom = at;
+    // The loop goes on at the backslashes before the next quote, which may escape it.
+    at = json.indexOf(QUOTE, at);
+    while (at > searchedFrom && json[at - 1] === BACKSLASH) at--;
   }
 }
 
 /** Like `skipValue`, without validation. PERF: each level of a body is split, and was validated once already. */
 function skipValidValue(json: Buffer, from: number): number {
-  let [at, depth] = [from, 0];
+  let at = from;
+  let depth = 0;
   do {
     const byte = json[at++] as number;
-    if (byte === QUOTE) {
-      while (json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
-      at++;
-    } else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
+    if (byte === QUOTE) at = skipValidString(json, at - 1);
+    else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
     else if (isClosing(byte)) depth--;
     else if (depth === 0) while (isScalarByte(json[at] ?? 0)) at++;
   } while (depth > 0);

@@ -133,6 +133,23 @@ describe("an append to a topic", () => {
 });
 
 describe("a read of a topic", () => {
+  test("of a few records takes one call, and notices that the topic has grown", async () => {
+    const { client, node, orders } = await begin(1);
+    await orders.append(keyed("a", "b", "c"));
+    const offer = vi.spyOn(node, "offer");
+    expect(await readAll(orders, { from: 1, limit: 1 })).toEqual(["0/1 b"]);
+    // The tail makes the read linearizable.
+    expect(offer.mock.calls.map(([{ kind }]) => kind)).toEqual(["check-tail", "fetch-partitions"]);
+    expect(await readAll(orders, { from: 2, limit: 5 })).toEqual(["0/2 c"]);
+    expect(await readAll(orders, { from: 3, limit: 1 })).toEqual([]);
+    await client.configureTopic("orders", { partitions: 2 });
+    await expect(readAll(orders, { from: 1, limit: 1 })).rejects.toThrow("has 2 partitions");
+    expect(await readAll(orders, { partition: 0, from: 1, limit: 1 })).toEqual(["0/1 b"]);
+    await expect(readAll(orders, { partition: 2, limit: 1 })).rejects.toThrow("no partition 2");
+    await client.append([{ value: "of the default topic" }]);
+    await expect(readAll(client.topic(""), { limit: 1 })).rejects.toThrow("there is no topic");
+  });
+
   test("continues where it ended, in each partition", async () => {
     const { node, orders } = await begin();
     for (const partition of [0, 1, 2]) await orders.append(keyed("a", "b"), { partition });

@@ -44,15 +44,15 @@ export const CHANGED: HttpRefusal = new HttpRefusal(
 const CHALLENGE = 'ClientCertificate realm="cairn"';
 
 export function answerJson(response: ServerResponse, text: string): void {
-  beginJson(response, text);
-  response.end();
+  response.end(beginJson(response, text));
 }
 
-function beginJson(response: ServerResponse, text: string): void {
+/** Sets the headers of a JSON answer, and returns its body. */
+function beginJson(response: ServerResponse, text: string): string {
   const body = `${text}\n`;
   response.setHeader("content-type", "application/json");
   response.setHeader("content-length", Buffer.byteLength(body));
-  response.write(body);
+  return body;
 }
 
 export function answerError(
@@ -90,7 +90,7 @@ function answerEarly(request: IncomingMessage, response: ServerResponse, text: s
     answerJson(response, text);
     return;
   }
-  beginJson(response, text);
+  response.write(beginJson(response, text));
   request.once("close", () => response.end());
   request.resume();
 }

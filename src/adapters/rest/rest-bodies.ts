@@ -1,7 +1,6 @@
 // Reads the bodies of REST requests within their limits, and unpacks gzip.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { finished } from "node:stream";
 import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
@@ -69,10 +68,10 @@ export class BodyReader {
     }
   }
 
-  async #readWhole(
+  #readWhole(
     request: IncomingMessage,
     response: ServerResponse,
-  ): Promise<Buffer | Fault | HttpRefusal> {
+  ): Promise<Buffer | Fault | HttpRefusal> | HttpRefusal {
     const coding = (request.headers["content-encoding"] ?? "identity").toLowerCase();
     const isPacked = coding === "gzip" || coding === "x-gzip";
     if (!isPacked && coding !== "identity") {
@@ -85,8 +84,9 @@ export class BodyReader {
     if (request.headers.expect !== undefined && request.httpVersion === "1.1") {
       response.writeContinue();
     }
-    const body = await this.#receive(request);
-    return isPacked && Buffer.isBuffer(body) ? this.#unpack(body) : body;
+    const received = this.#receive(request);
+    if (!isPacked) return received;
+    return received.then((body) => (Buffer.isBuffer(body) ? this.#unpack(body) : body));
   }
 
   #receive(request: IncomingMessage): Promise<Buffer | Fault | HttpRefusal> {
@@ -118,9 +118,10 @@ export class BodyReader {
       };
       this.#arriving.add(body);
       request.on("data", take);
-      finished(request, (error) =>
-        body.end(error ? { code: "cancelled" } : Buffer.concat(body.parts)),
-      );
+      request.on("end", () => body.end(Buffer.concat(body.parts)));
+      // A request closes without an end if its client goes away. That may have happened already.
+      request.on("close", () => body.end(CANCELLED));
+      if (request.destroyed) body.end(CANCELLED);
     });
   }
 
@@ -161,6 +162,7 @@ export class BodyReader {
   }
 }
 
+const CANCELLED: Fault = { code: "cancelled" };
 const BUSY: Fault = {
   code: "overloaded",
   what: "bytes of bodies (rest-body-bytes)",

@@ -43,7 +43,7 @@ export class RestConnections {
     this.#logins.remove(tcp);
     const exchange = { response, hurry: null };
     this.#latest.set(tcp, exchange);
-    response.once("close", () => this.#latest.get(tcp) === exchange && this.#latest.delete(tcp));
+    response.on("close", () => this.#latest.get(tcp) === exchange && this.#latest.delete(tcp));
     return exchange;
   }
 

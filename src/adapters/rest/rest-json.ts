@@ -21,8 +21,10 @@ const RECORD_FIELDS: readonly string[] = [
   "timestampMs",
 ];
 const HEADER_FIELDS: readonly string[] = ["name", "value", "isNull"];
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const QUOTED_NAME_MAX = 100;
 const NO_BYTES = new Uint8Array(0);
+const NO_HEADERS: readonly RecordHeader[] = [];
 const NULL = Buffer.from("null");
 
 /** The raw JSON of each field, by name. */
@@ -86,7 +88,8 @@ function* parseRecord(
   const givenKey = findGiven(fields, "key");
   const key = givenKey && parseBytes(givenKey, `${path}.key`, keyFormat);
   if (isFault(key)) return key;
-  const headers = yield* parseHeaders(findGiven(fields, "headers"), `${path}.headers`, keyFormat);
+  const listed = findGiven(fields, "headers");
+  const headers = listed ? yield* parseHeaders(listed, `${path}.headers`, keyFormat) : NO_HEADERS;
   if (isFault(headers)) return headers;
   const time = findGiven(fields, "createdMs");
   const createdMs = time && parseScalar(time);
@@ -97,12 +100,12 @@ function* parseRecord(
 }
 
 function* parseHeaders(
-  json: Buffer | undefined,
+  json: Buffer,
   path: string,
   format: Format | undefined,
 ): Steps<readonly RecordHeader[] | Fault> {
   const wrong = malformed(`${path}: expected [{"name":"…","value":"…"}]`);
-  const items = json === undefined ? [] : splitArray(json);
+  const items = splitArray(json);
   if (items === null) return wrong;
   const headers: RecordHeader[] = [];
   for (const item of items) {
@@ -146,8 +149,8 @@ function parseBytes(json: Buffer, path: string, format: Format | undefined): Uin
     if (typeof text === "string" && text.isWellFormed()) return Buffer.from(text);
     return malformed(`${path}: expected a string of Unicode characters`);
   }
-  if (typeof text === "string" && isBase64(text)) return Buffer.from(text, "base64");
-  return malformed(`${path}: expected base64 text, or add ?format=text or ?format=json`);
+  const bytes = typeof text === "string" ? decodeBase64(text) : null;
+  return bytes ?? malformed(`${path}: expected base64 text, or add ?format=text or ?format=json`);
 }
 
 /** Parses `{"offset":N}`. Without an offset it is 0. */
@@ -187,10 +190,14 @@ function parseFields(json: Buffer, known: readonly string[], path: string): Fiel
 /** A field's value, unless it is absent or null. Go writes an absent field as null. */
 function findGiven(fields: Fields, name: string): Buffer | undefined {
   const value = fields.get(name);
-  return value?.equals(NULL) ? undefined : value;
+  // No other value begins with that letter.
+  return value?.[0] === NULL[0] ? undefined : value;
 }
 
-/** Node's decoder ignores invalid characters, which would change the bytes. */
-function isBase64(text: string): boolean {
-  return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
+/** Null unless the text is base64. Node's decoder alone ignores invalid characters, which would change the bytes. */
+function decodeBase64(text: string): Buffer | null {
+  const bytes = Buffer.from(text, "base64");
+  // PERF: encoding takes a fraction of the pattern's time. Only unused bits make valid text differ.
+  const isValid = bytes.toString("base64") === text || (text.length % 4 === 0 && BASE64.test(text));
+  return isValid ? bytes : null;
 }

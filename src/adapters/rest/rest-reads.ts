@@ -15,9 +15,9 @@ import { findPlace, type RestPartition } from "./rest-topics.ts";
 /** Answers with the record at `offset` or, in a gap, the next one. */
 export async function serveRecord(call: RestCall, offset: number): Promise<RestOutcome> {
   const { service, caller, query, request, response } = call;
-  const place = await findPlace(call);
+  const place = findPlace(call);
   if (isFault(place)) return place;
-  const fault = await awaitRecord(call, place, offset);
+  const fault = query.waitMs === 0 ? null : await awaitRecord(call, place, offset);
   if (fault !== null) return fault;
   const { target } = place;
   const answer = await service.records.consume(caller, offset, target);
@@ -37,13 +37,13 @@ export async function serveRecord(call: RestCall, offset: number): Promise<RestO
 /** Answers with the records up to the end that the partition has now, or after the wait. */
 export async function serveRecords(call: RestCall): Promise<RestOutcome> {
   const { service, caller, query, request, response } = call;
-  const place = await findPlace(call);
+  const place = findPlace(call);
   if (isFault(place)) return place;
   const status = preconditionOf(request, null);
   if (status !== null) return answerPrecondition(response, status);
   const from = query.from ?? place.startOffset;
-  const found =
-    (await awaitRecord(call, place, from)) ?? service.node.partition(placeOf(place.target));
+  const failure = query.waitMs === 0 ? null : await awaitRecord(call, place, from);
+  const found = failure ?? service.node.partition(placeOf(place.target));
   if (isFault(found)) return found;
   const { startOffset, stableOffset, endOffset } = found;
   if (from > endOffset)
@@ -64,7 +64,6 @@ async function awaitRecord(
   { target: topic }: RestPartition,
   offset: number,
 ): Promise<Fault | null> {
-  if (query.waitMs === 0) return null;
   // The wait has a caller of its own, so that it can end while the request goes on.
   const waiter = new Caller(caller.subject, caller.origin);
   waiter.login = caller.login;

@@ -4,12 +4,13 @@
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
+import type { PeerCertificate, TLSSocket } from "node:tls";
 import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type Login } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
 import { NO_LEADER } from "../../api/service/node-requests.ts";
+import type { Sliced } from "../../api/service/slices.ts";
 import { assert } from "../../core/base/assert.ts";
 import { type Fault, isFault } from "../../core/base/faults.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
@@ -170,7 +171,7 @@ export class RestServer {
       new TlsAcceptor({ tls, handshakeMsMax, protocols, isCertificateOptional, opened, refused });
     this.#server.removeAllListeners("connection");
     this.#server.on("connection", (socket) => {
-      socket.on("error", () => undefined);
+      socket.on("error", ignore);
       if (!this.#logins.maybeAdd(socket)) return;
       this.#connections.add(socket);
       socket.once("close", () => this.#connections.delete(socket));
@@ -209,13 +210,17 @@ export class RestServer {
     this.#refusals.warn("client-connection-refused", { remote, why });
   }
 
+  readonly #onAnswered = (): void => {
+    this.#openRequests--;
+  };
+
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.#openRequests++;
-    response.once("close", () => this.#openRequests--);
+    response.on("close", this.#onAnswered);
     closeIfUnread(response, this.#options.idleMsMax);
     // "close" follows, which ends the call.
-    response.on("error", () => undefined);
-    request.on("error", () => undefined);
+    response.on("error", ignore);
+    request.on("error", ignore);
     const requestId = requestIdOf(textOf(request.headers[REQUEST_ID]));
     response.setHeader(REQUEST_ID, requestId);
     const { cluster } = this.#service;
@@ -253,8 +258,8 @@ export class RestServer {
       caller.leave();
       responses.close();
     };
-    socket.setMaxListeners(0).once("close", closed);
-    response.once("close", closed);
+    socket.setMaxListeners(0).on("close", closed);
+    response.on("close", closed);
     const expected = textOf(request.headers[CLUSTER_METADATA]);
     const why =
       (expected === undefined ? null : this.#service.refusalOfCluster(expected)) ??
@@ -272,13 +277,6 @@ export class RestServer {
     response.end(isReady ? "ready\n" : "not ready\n");
   }
 
-  /** Makes every read linearizable: it sees all that was acknowledged before it, or fails. */
-  async #catchUpToRead(caller: Caller): Promise<Fault | null> {
-    const fault = await this.#service.node.freshen(caller, "linearizable");
-    // Any member serves reads, so the client should retry, not be redirected.
-    return fault?.code === "not-leader" ? NO_LEADER : fault;
-  }
-
   /** Null for a client with a certificate. */
   async #loginOf(
     { socket, headers }: IncomingMessage,
@@ -291,32 +289,40 @@ export class RestServer {
     return login;
   }
 
-  async #perform(
+  #perform(
     caller: Caller,
     parsed: RestRequest,
     request: IncomingMessage,
     exchange: RestExchange,
-  ): Promise<RestOutcome> {
+  ): Sliced<RestOutcome> {
     const query = parseQuery(parsed);
     if (isFault(query)) return query;
-    const [service, { response }] = [this.#service, exchange];
-    const call: RestCall = { ...parsed, service, caller, query, request, response, exchange };
+    const { response } = exchange;
+    const service = this.#service;
+    const call: RestCall = { service, caller, query, request, response, exchange, ...parsed };
     const { route } = parsed;
     if (route === "GET /openapi.json") return answerText(response, JSON.stringify(describeApi()));
-    if (route.startsWith("POST "))
-      return this.#bodies.read(request, response, (body) => serveAppend(call, body));
-    const stale = await this.#catchUpToRead(caller);
-    if (stale !== null) return stale;
-    if (route === "GET /topics")
-      return answerText(response, await topicsJson(this.#service, caller));
+    if (!route.startsWith("POST ")) return this.#read(call);
+    return this.#bodies.read(request, response, (body) => serveAppend(call, body));
+  }
+
+  /** Every read is linearizable: it sees all that was acknowledged before it, or fails. */
+  async #read(call: RestCall): Promise<RestOutcome> {
+    const { service, caller, route, request, response } = call;
+    const stale = await service.node.freshen(caller, "linearizable");
+    // Any member serves reads, so the client should retry, not be redirected.
+    if (stale !== null) return stale.code === "not-leader" ? NO_LEADER : stale;
+    if (route === "GET /topics") return answerText(response, await topicsJson(service, caller));
     const offset =
       route === "GET /"
         ? await this.#bodies.read(request, response, async (body) => parseConsumeBody(body))
-        : parsed.offset && parseNumber("offset", parsed.offset);
+        : call.offset && parseNumber("offset", call.offset);
     if (isRefused(offset)) return offset;
-    return typeof offset === "number" ? serveRecord(call, offset) : serveRecords(call);
+    return await (typeof offset === "number" ? serveRecord(call, offset) : serveRecords(call));
   }
 }
+
+function ignore(): void {}
 
 function isProbe(request: IncomingMessage): boolean {
   const { method } = request;
@@ -361,6 +367,9 @@ function textOf(header: string | string[] | undefined): string | undefined {
   return typeof header === "string" ? header : undefined;
 }
 
+/** PERF: Node.js decodes a certificate anew at each call. */
+const certificates = new WeakMap<Socket, PeerCertificate>();
+
 function callerOf(
   { socket }: IncomingMessage,
   method: string,
@@ -368,7 +377,9 @@ function callerOf(
   login: Login | null,
 ): Caller {
   const isSecure = "getPeerCertificate" in socket;
-  const certificate = isSecure ? (socket as TLSSocket).getPeerCertificate() : undefined;
+  const certificate = isSecure
+    ? certificates.getOrInsertComputed(socket, () => (socket as TLSSocket).getPeerCertificate())
+    : undefined;
   const peer = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`;
   const origin: CallOrigin = { method, peer, requestId, isSecure, span: null };
   const caller = new Caller(login?.user ?? subjectOf(certificate), origin);

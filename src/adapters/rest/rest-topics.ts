@@ -23,27 +23,20 @@ export async function topicsJson(service: LogService, caller: Caller): Promise<s
   return `{"topics":[${topics.join()}]}`;
 }
 
-/** Finds the partition that a read addresses. The request must name one if the topic has several. */
-export async function findPlace({
-  service,
+/** Finds the partition that a read addresses, on a member that has caught up. The request must name one if the topic has several. */
+export function findPlace({
+  service: { access, node },
   caller,
   topic,
-  query,
-}: RestCall): Promise<RestPartition | Fault> {
-  if (topic === undefined) {
-    const startOffset = service.status()?.startOffset ?? 0;
-    return { target: { name: DEFAULT_TOPIC, partition: 0 }, startOffset };
-  }
-  const answer = await service.topics.list(caller, { name: topic, consistency: "local" });
-  if (isFault(answer)) return answer;
-  const [found] = answer.topics;
-  if (found === undefined) return { code: "unknown-topic", topic };
-  const { id, partitions } = found;
-  if (query.partition === undefined && partitions.length > 1)
-    return malformed(`partition: the topic has ${partitions.length}: choose one, from 0`);
-  const { partition = 0 } = query;
-  const startOffset = partitions[partition]?.startOffset;
-  if (startOffset === undefined)
-    return { code: "unknown-partition", topic, partition, partitions: partitions.length };
-  return { target: { name: topic, partition, ...(id !== 0 && { id }) }, startOffset };
+  query: { partition },
+}: RestCall): RestPartition | Fault {
+  const name = topic ?? DEFAULT_TOPIC;
+  const found =
+    (topic === undefined ? null : access.refusalOfTopic(caller, topic)) ??
+    node.partition({ name, partition: partition ?? 0 });
+  if (isFault(found)) return found;
+  const { topicId: id, ordinal, partitionCount, startOffset } = found;
+  if (partition === undefined && partitionCount > 1)
+    return malformed(`partition: the topic has ${partitionCount}: choose one, from 0`);
+  return { target: { name, partition: ordinal, ...(id !== 0 && { id }) }, startOffset };
 }

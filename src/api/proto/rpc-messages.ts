@@ -152,6 +152,8 @@ export interface ReadResponse {
   readonly endOffset: number;
   /** Where to continue, if transactions hide or hold back what follows the batches. */
   readonly nextOffset?: number;
+  /** How many partitions the topic has. Only a read with `recordsMax` gets it. */
+  readonly partitions?: number;
 }
 
 /** Where a reader continues after a response; undefined if it does not say. */

@@ -6,7 +6,7 @@ import { type Fault, isFault } from "../../core/base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../../core/base/ids.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import type { Control, Draft, Entry } from "../../core/entries/entry.ts";
-import type { PartitionInfo, TopicPlace, TopicSettings } from "../../core/entries/topics.ts";
+import type { TopicPlace, TopicSettings } from "../../core/entries/topics.ts";
 import {
   type ProducerChange,
   type ProducerEpoch,
@@ -42,7 +42,7 @@ import {
 } from "./in-flight.ts";
 import { type ChargedFetch, ChargedReads } from "./memory/charged-reads.ts";
 import { ResponseMemory } from "./memory/responses.ts";
-import type { Slices } from "./slices.ts";
+import type { Sliced, Slices } from "./slices.ts";
 
 export type Done = { readonly kind: "done" };
 export const DONE: Done = { kind: "done" };
@@ -265,41 +265,44 @@ export class NodeRequests {
     end: number | null = null,
     timeout?: Micros,
   ): Promise<Fetched | Fault> {
-    const until = after(this.#clock.now(), timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
-    const { notBefore: _, ...byOffset } = request;
+    let left = timeout ?? (request.wait ? NO_TIMEOUT : this.timeout);
+    const until = after(this.#clock.now(), left);
     for (let next = request; ;) {
-      const left = Math.max(0, until - this.#clock.now()) as Micros;
       const answer = await this.fetch(caller, next, left);
       if (isFault(answer) || answer.entries.length > 0 || answer.isHeld) return answer;
       const { endOffset, nextOffset: from = endOffset } = answer;
       if (from >= (end ?? Infinity) || (!request.wait && from >= endOffset)) return answer;
+      const { notBefore: _, ...byOffset } = request;
       next = { ...byOffset, from };
+      left = Math.max(0, until - this.#clock.now()) as Micros;
     }
   }
 
   /** Without `timeout`, a fetch that waits at the end of the log has none. */
   async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Fault> {
-    const read = () => this.#fetch(caller, request, timeout);
-    const answer = await this.confirmed(caller, read);
-    if (!isFault(answer) || !isPastEnd(answer)) return answer;
-    // The record may exist, and this member may not have it yet.
-    const within = Math.min((caller.timeout ?? this.timeout) / 2, CATCH_UP_MAX) as Micros;
-    const tail = await this.ask(caller, { kind: "check-tail", within }, within);
-    // Local reads need no leader. Without one, this member's end is all that is known.
-    if (!isFault(tail) || this.status()?.leader === null) return read();
-    return { code: "not-serving", state: "mending" };
-  }
-
-  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Fault> {
     const part = { ...request, topic: request.topic ?? DEFAULT_PLACE };
-    const usual = request.wait ? NO_TIMEOUT : this.timeout;
-    // The client has got all that it wanted of the previous answer.
-    caller.responses?.complete();
-    const result = await this.read(caller, part, timeout ?? usual);
+    const read = (): Promise<PartitionEntries | Fault> => {
+      // The client has got all that it wanted of the previous answer.
+      caller.responses?.complete();
+      return this.read(caller, part, timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
+    };
+    let result = await read();
+    if (isAbsent(result)) result = (await this.freshen(caller, "linearizable")) ?? (await read());
+    // The record may exist, and this member may not have it yet.
+    if (isFault(result) && isPastEnd(result))
+      result = (await this.#catchUpBriefly(caller)) ?? (await read());
     if (isFault(result)) return result;
     // The policy may have changed since the request was made.
     const fault = this.#access.refusal(caller, needFor(request.topic, "read"));
     return fault === null ? { kind: "fetched", ...result } : fault;
+  }
+
+  async #catchUpBriefly(caller: Caller): Promise<Fault | null> {
+    const within = Math.min((caller.timeout ?? this.timeout) / 2, CATCH_UP_MAX) as Micros;
+    const tail = await this.ask(caller, { kind: "check-tail", within }, within);
+    // Local reads need no leader. Without one, this member's end is all that is known.
+    if (!isFault(tail) || this.status()?.leader === null) return null;
+    return { code: "not-serving", state: "mending" };
   }
 
   /** Reads one partition as far as this member has it, without a check of access. */
@@ -319,11 +322,11 @@ export class NodeRequests {
     });
   }
 
-  /** Where the records of a partition begin and end on this member. */
-  async bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
+  /** Looks up a partition. It waits only if this member does not know it, and must catch up first. */
+  bounds(caller: Caller, place: TopicPlace): Sliced<FoundPartition | Fault> {
     const found = this.partition(place);
-    if (!(isFault(found) && ABSENT.has(found.code))) return found;
-    return (await this.freshen(caller, "linearizable")) ?? this.partition(place);
+    if (!isAbsent(found)) return found;
+    return this.freshen(caller, "linearizable").then((fault) => fault ?? this.partition(place));
   }
 
   /** A partition as far as this member knows it. */
@@ -354,7 +357,7 @@ export class NodeRequests {
    */
   async confirmed<Result>(caller: Caller, read: () => Promise<Result>): Promise<Result | Fault> {
     const first = await read();
-    if (!isFault(first) || !ABSENT.has(first.code as Fault["code"])) return first;
+    if (!isAbsent(first)) return first;
     const fault = await this.freshen(caller, "linearizable");
     return fault === null ? read() : fault;
   }
@@ -383,7 +386,7 @@ export class NodeRequests {
       const tail = await this.tail(caller);
       if (isFault(tail)) return tail.code === "deadline-exceeded" ? NO_LEADER : tail;
     }
-    if (consistency !== "leader" && this.raft()?.role === "leader") return null;
+    if (this.raft()?.role === "leader") return null;
     const status = this.status();
     if (status === null || status.state === "opening") return OPENING;
     if (consistency === "leader" && status.leader !== status.name) return notLeaderOf(status);
@@ -419,6 +422,10 @@ export class NodeRequests {
       );
     else this.inFlight.ask<ClientRequest>(request, deadline, answered);
   }
+}
+
+function isAbsent(result: unknown): boolean {
+  return isFault(result) && ABSENT.has(result.code as Fault["code"]);
 }
 
 /** Whether a read has failed because there is no record at its offset or after it. */

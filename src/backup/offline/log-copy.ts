@@ -29,10 +29,10 @@ export class LogCopy {
     else if (content.kind === "frames") yield* this.#add(content.entries, content.through);
     else if (content.kind === "entries") {
       const { entries } = content;
-      const levels = entries.flatMap(({ control }) =>
-        control?.kind === "feature-level" ? control.level : [],
-      );
-      yield* this.#raise(Math.max(0, ...levels));
+      let level = 0;
+      for (const { control } of entries)
+        if (control?.kind === "feature-level") level = Math.max(level, control.level);
+      yield* this.#raise(level);
       yield* this.#log.writing({ hardState, truncateFrom: null, entries });
     }
   }

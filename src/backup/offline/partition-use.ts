@@ -12,6 +12,8 @@ interface Use {
   recordsMax: number;
 }
 
+const newUse = (): Use => ({ hour: 0, records: 0, recordsMax: 0 });
+
 export class PartitionUse {
   readonly #partitions = new Map<PartitionId, Use>();
 
@@ -21,10 +23,10 @@ export class PartitionUse {
       if (head.kind !== "topic-records" || head.partition === undefined || isMarker(head)) continue;
       const { id, count } = head.partition;
       const hour = Math.floor(head.timestamp / (1000 * HOUR_SECONDS));
-      const before = this.#partitions.get(id);
-      const records = count + (before?.hour === hour ? before.records : 0);
-      const recordsMax = Math.max(records, before?.recordsMax ?? 0);
-      this.#partitions.set(id, { hour, records, recordsMax });
+      const use = this.#partitions.getOrInsertComputed(id, newUse);
+      use.records = count + (use.hour === hour ? use.records : 0);
+      use.hour = hour;
+      use.recordsMax = Math.max(use.records, use.recordsMax);
     }
   }
 

@@ -5,7 +5,7 @@ import { expect, test, vi } from "vitest";
 import { parseAppendBody } from "../../../src/adapters/rest/rest-json.ts";
 import { APPEND_RECORDS_MAX } from "../../../src/api/proto/cairn-append.ts";
 import { withoutPauses } from "../../../src/core/state/steps.ts";
-import { isJson, splitArray, splitObject } from "../../../src/terminal/json-text.ts";
+import { isJson, parseScalar, splitArray, splitObject } from "../../../src/terminal/json-text.ts";
 
 const parse = (text: string) => withoutPauses(parseAppendBody(Buffer.from(text), "base64"));
 const parseHeaders = (headers: string) => parse(`{"record":{"headers":${headers}}}`);
@@ -66,4 +66,27 @@ test("the parts of a value are those that JSON.parse finds", async () => {
       expect(rebuild(Buffer.from(text))).toEqual(JSON.parse(text));
     }),
   );
+});
+
+test("a long string ends at its own quote, whatever escapes it has", async () => {
+  const piece = fc.constantFrom('"', "\\", "\\\\\\", "x", "x".repeat(23), "x".repeat(60), "é");
+  const strings = fc.array(fc.array(piece, { maxLength: 40 }).map((pieces) => pieces.join("")));
+  const property = fc.property(strings, (list) => {
+    const items = splitArray(Buffer.from(JSON.stringify(list))) ?? [];
+    expect(Array.from(items, parseScalar)).toEqual(list);
+  });
+  await fc.assert(property, { numRuns: 500 });
+});
+
+test.each([
+  ["QUJD", true],
+  ["QR==", true],
+  ["", true],
+  ["QUI", false],
+  ["QU-_", false],
+  ["QU D", false],
+  ["QQ==QQ==", false],
+  ["\u0141UJD", false],
+])("whether %j is base64: %s", (value, isValid) => {
+  expect("records" in parse(JSON.stringify({ record: { value, format: "base64" } }))).toBe(isValid);
 });

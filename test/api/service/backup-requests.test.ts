@@ -10,7 +10,7 @@ import { LogService } from "../../../src/api/service/log-service.ts";
 import {
   BACKUP_PART_BYTES,
   type BackupMessage,
-  joined,
+  sliced,
 } from "../../../src/api/service/requests/backups.ts";
 import { concat, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { Fault } from "../../../src/core/base/faults.ts";
@@ -151,11 +151,11 @@ test("a client without the right gets nothing, also if it loses the right meanwh
   expect(await ended).toMatchObject(denied);
 });
 
-test("small pieces are joined and large ones sliced, but not across the end of a file", () => {
+test("large pieces are sliced", () => {
   const bytes = (length: number) => ({ kind: "bytes" as const, bytes: new Uint8Array(length) });
   const file = { kind: "file" as const, file: { name: "a", length: 0, crc: 0 } };
-  const pieces = [bytes(10), bytes(20), file, bytes(5), bytes(BACKUP_PART_BYTES * 2), bytes(1)];
-  const lengths = [...joined(pieces)].map((piece) =>
+  const pieces = [bytes(30), file, bytes(BACKUP_PART_BYTES * 2 + 5), bytes(1)];
+  const lengths = [...sliced(pieces)].map((piece) =>
     piece.kind === "bytes" ? piece.bytes.length : piece.kind,
   );
   expect(lengths).toEqual([30, "file", BACKUP_PART_BYTES, BACKUP_PART_BYTES, 5, 1]);

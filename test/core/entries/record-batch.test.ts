@@ -13,6 +13,7 @@ import {
   decodeRange,
   draftOf,
   encodeBatch,
+  visitTimes,
 } from "../../../src/core/entries/record-batch.ts";
 import { cases } from "../../effort.ts";
 
@@ -114,4 +115,22 @@ describe("a record batch", () => {
     expect(draft.bytes.subarray(0, FRAME_HEADER_BYTES).every((byte) => byte === 0)).toBe(true);
     expect([draft.producerId, draft.epoch, draft.sequence]).toEqual([9, 1, 4]);
   });
+});
+
+test("a visit of the times gives each record's own, and ends when it is told to", () => {
+  const [value, key] = [Uint8Array.of(1), Uint8Array.of(8, 8)];
+  const body = encodeBatch([
+    { value, key, headers: [{ name: "a", value }] },
+    { value, timestampDelta: 300, offsetDelta: 2 },
+    { value, timestampDelta: 5, createdMs: 0, offsetDelta: 3 },
+    { value, createdMs: 1.8e12, offsetDelta: 200 },
+  ]);
+  const visit = (bytes: Uint8Array, count: number) => {
+    const seen: string[] = [];
+    const isWhole = visitTimes(bytes, 1000, (delta, ms) => seen.push(`${delta} ${ms}`) === count);
+    return [isWhole, ...seen];
+  };
+  expect(visit(body, 9)).toEqual([true, "0 1000", "2 1300", "3 0", "200 1800000000000"]);
+  expect(visit(body, 2)).toEqual([true, "0 1000", "2 1300"]);
+  expect(visit(body.subarray(0, 5), 9)).toEqual([false]);
 });

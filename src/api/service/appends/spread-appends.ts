@@ -17,7 +17,6 @@ import { type Access, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { BUSY_RETRY_MS } from "../in-flight.ts";
 import type { NodeRequests } from "../node-requests.ts";
-import type { TopicRequests } from "../requests/topics.ts";
 import { RequestContext } from "./append-path.ts";
 import type { AppendRequests } from "./append-requests.ts";
 import { factsOf, NO_CONDITIONS, type ServiceAppend, validateRecords } from "./batch-admission.ts";
@@ -53,7 +52,6 @@ export interface SpreadResult {
 export interface SpreadPorts {
   readonly node: NodeRequests;
   readonly access: Access;
-  readonly topics: Pick<TopicRequests, "list">;
   readonly sha256: Sha256 | undefined;
   /** The memory budget for requests in flight. A larger request is served alone. */
   readonly bytesMax: number;
@@ -124,12 +122,11 @@ export class SpreadAppends {
   async #findLayout(caller: Caller, { name, id }: TopicTarget): Promise<Layout | Fault> {
     if (name === DEFAULT_TOPIC) return { id: 0, partitions: 1 };
     // A follower may not know yet that the topic was replaced, or has got more partitions.
-    const consistency = this.#ports.node.raft()?.role === "leader" ? "local" : "linearizable";
-    const answer = await this.#ports.topics.list(caller, { name, consistency });
-    if (isFault(answer)) return answer;
-    const [topic] = answer.topics;
-    if (topic === undefined) return { code: "unknown-topic", topic: name };
-    return { id: id ?? topic.id, partitions: topic.partitions.length };
+    const { node } = this.#ports;
+    const stale =
+      node.raft()?.role === "leader" ? null : await node.freshen(caller, "linearizable");
+    const found = stale ?? (await node.bounds(caller, { name, partition: 0 }));
+    return isFault(found) ? found : { id: id ?? found.topicId, partitions: found.partitionCount };
   }
 
   async #appendOnce(

@@ -10,6 +10,7 @@ import { decodeRange, encodeBatch } from "../../../core/entries/record-batch.ts"
 import type { RecordBounds, TopicPlace } from "../../../core/entries/topics.ts";
 import type { PartitionEntries } from "../../../core/ports/client-requests.ts";
 import type { Packing } from "../../../core/ports/packing.ts";
+import type { FoundPartition } from "../../../core/state/topic-state.ts";
 import {
   offsetAfter,
   type ReadResponse,
@@ -78,7 +79,9 @@ export class BatchReads {
       const held = isByTime && answer.isHeld ? answer.nextOffset : undefined;
       const found = held === undefined ? answer : { ...answer, endOffset: held };
       const whole = await this.#node.slices.run(this.batchesOf(found, bytesMax));
-      return isFault(whole) ? whole : cutBatches(whole, from, request.recordsMax);
+      const { recordsMax } = request;
+      if (isFault(whole) || recordsMax === undefined) return whole;
+      return { partitions: bounds.partitionCount, ...cutBatches(whole, from, recordsMax) };
     }
     // No batch has this time or a later one, so the read begins at the end.
     const isAtEnd = isByTime && answer.code === "offset-out-of-range";
@@ -159,11 +162,11 @@ interface Begun {
   readonly kind: "begun";
   readonly offset: number;
   readonly topic: TopicPlace;
-  readonly bounds: RecordBounds;
+  readonly bounds: FoundPartition;
 }
 
 /** Cuts the first batch down to `count` records. PERF: a look-up of one need not receive a thousand others. */
-function cutBatches(whole: Batches, from: number, count = Infinity): Batches {
+function cutBatches(whole: Batches, from: number, count: number): Batches {
   const { kind, batches, startOffset, endOffset } = whole;
   const [batch] = batches;
   if (batch === undefined || batch.codec !== 0 || batch.count <= count) return whole;

@@ -60,7 +60,7 @@ export class RecordReads {
       answer = fetched;
       const first = Math.max(offset, answer.startOffset);
       for (const entry of answer.entries) {
-        await this.#pauseBefore([entry]);
+        if (isHeavy([entry])) await this.#node.slices.pause();
         const [records = []] = decodeInParts(entry, first, this.#packing, 1);
         if (isFault(records)) return records;
         this.#markTombstones(place, records);
@@ -74,13 +74,6 @@ export class RecordReads {
     const { startOffset, endOffset } = answer;
     const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
     return fault;
-  }
-
-  /** Yields to the event loop if the entries are expensive to decode. Resolves with whether it did. */
-  async #pauseBefore(entries: readonly Entry[]): Promise<boolean> {
-    const isLong = entries.reduce((sum, each) => sum + unpackedLengthOf(each), 0) >= HEAVY_WEIGHT;
-    if (isLong) await this.#node.slices.pause();
-    return isLong;
   }
 
   #markTombstones(place: TopicPlace, records: readonly ConsumedRecord[]): void {
@@ -120,7 +113,8 @@ export class RecordReads {
       // Compaction may have left no record up to the end.
       if (isFault(answer)) return until && isPastEnd(answer) ? null : answer;
       const first = Math.max(from, answer.startOffset);
-      const isLong = await this.#pauseBefore(answer.entries);
+      const isLong = isHeavy(answer.entries);
+      if (isLong) await this.#node.slices.pause();
       for (const records of recordsInParts(answer.entries, first, this.#packing)) {
         if (isFault(records)) return records;
         if (caller.isGone || left === 0) break;
@@ -143,4 +137,9 @@ export class RecordReads {
     }
     return { code: "cancelled" };
   }
+}
+
+/** Whether the entries are so expensive to decode that they need a turn of the event loop. */
+function isHeavy(entries: readonly Entry[]): boolean {
+  return entries.reduce((sum, each) => sum + unpackedLengthOf(each), 0) >= HEAVY_WEIGHT;
 }
