@@ -128,7 +128,7 @@ test.each([
 function loneLeader() {
   const [raft, storage] = [
     new RaftNode({ id: "a", voters: ["a"] }, 0 as never),
-    new MemoryStorage(),
+    new MemoryStorage(["a"]),
   ];
   const step = (event: object) => {
     raft.step(0 as never, event as never);
@@ -163,6 +163,13 @@ test("each draft is refused, or gives an entry that a peer reads back", () => {
       expect(decodeEntry(encodeEntry(entry))).toEqual(entry);
   });
   return fc.assert(property, { numRuns: 500 });
+});
+
+test("a snapshot has the first voters, although no entry names them", () => {
+  const { storage, propose } = loneLeader();
+  propose(commandDraft(Uint8Array.of(1)));
+  expect(storage.compact(2, Uint8Array.of(9)).membership.voters).toEqual(["a"]);
+  expect(() => new MemoryStorage(undefined as never)).toThrow("first voters");
 });
 
 test("the codecs give back what they took, and nothing for a flipped bit", () => {

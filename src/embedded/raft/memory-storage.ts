@@ -2,7 +2,6 @@
 // it durable by storing the same writes, as raft-member.ts does.
 
 import { EMPTY_BYTES, freeze } from "../../core/base/encoding/bytes.ts";
-import { NO_MEMBERS } from "../../core/entries/cluster-members.ts";
 import {
   type Entry,
   type HardState,
@@ -13,12 +12,20 @@ import {
 } from "../../core/entries/entry.ts";
 import type { RaftRestored, Send } from "../../core/raft/protocol.ts";
 import type { RaftEnvelope } from "./codecs.ts";
-import { NEVER_VOTED } from "./raft-node.ts";
+import { NEVER_VOTED, restoredFrom } from "./raft-node.ts";
 
 export class MemoryStorage {
   #hardState: HardState = NEVER_VOTED;
-  #snapshot: Snapshot = { at: LOG_START, membership: NO_MEMBERS, state: EMPTY_BYTES };
+  #snapshot: Snapshot;
   #entries: Entry[] = [];
+
+  /** `voters` are the cluster's first ones, at each start of any member. No entry has them, and snapshots need them. */
+  constructor(voters: readonly string[]) {
+    if (!Array.isArray(voters))
+      throw new TypeError("MemoryStorage needs the ids of the cluster's first voters");
+    const { membership } = restoredFrom(voters, NEVER_VOTED, []);
+    this.#snapshot = { at: LOG_START, membership, state: EMPTY_BYTES };
+  }
 
   get hardState(): HardState {
     return this.#hardState;

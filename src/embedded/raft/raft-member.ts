@@ -70,7 +70,7 @@ export class RaftMember<Caller = unknown> {
     const membership = membershipOf(voters.map(toMember));
     const flaw = brokenMembership(membership);
     if (flaw !== null) throw new RangeError(`voters: ${flaw}`);
-    const storage = new MemoryStorage();
+    const storage = new MemoryStorage([]);
     const hardState = { term: BOOTSTRAP_TERM, votedFor: null };
     storage.write({ hardState, truncateFrom: null, entries: bootstrapEntries(membership, 0) });
     // Members with different lists have different first entries, so they must not hear each other.
@@ -80,7 +80,7 @@ export class RaftMember<Caller = unknown> {
 
   /** Starts a later member without a file. It waits until the leader adds it with `changeMembers`. */
   static join<Caller>(options: RaftMemberOptions, nowMs: number): RaftMember<Caller> {
-    return new RaftMember(options, new MemoryStorage(), NO_CLUSTER, nowMs);
+    return new RaftMember(options, new MemoryStorage([]), NO_CLUSTER, nowMs);
   }
 
   /** Starts a member again, from the content of its file. Throws if that is damaged, or another member's. */
@@ -89,7 +89,7 @@ export class RaftMember<Caller = unknown> {
     file: Uint8Array,
     nowMs: number,
   ): RaftMember<Caller> {
-    const storage = new MemoryStorage();
+    const storage = new MemoryStorage([]);
     const writes = decodeWrites(file);
     const last = writes.at(-1);
     if (last === undefined)
