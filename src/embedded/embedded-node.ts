@@ -38,6 +38,8 @@ export interface EmbeddedParts<M> {
   readonly applied: AppliedMachine | null;
   /** Resolves when the node has taken its last turn. */
   readonly stopped: Promise<Stopped>;
+  /** Learns whether the program has asked for this member's removal. */
+  setLeaving?(isLeaving: boolean): void;
   /** Ends the calls of other clients. */
   closeServers(graceMs: number): Promise<void>;
   /** Frees what the stopped node has held. */
@@ -183,7 +185,13 @@ export class EmbeddedNode<M extends StateMachine | undefined = StateMachine | un
   /** Removes this member from the cluster for good, and then stops it. If it rejects, the node still runs. */
   async leave(options: CallOptions = {}): Promise<Stopped> {
     const change = { kind: "remove", name: this.status().name } as const;
-    if (!this.#isRemoved) await this.client.changeMembership(change, options);
+    this.#parts.setLeaving?.(true);
+    try {
+      if (!this.#isRemoved) await this.client.changeMembership(change, options);
+    } catch (error) {
+      this.#parts.setLeaving?.(false);
+      throw error;
+    }
     return this.stop();
   }
 

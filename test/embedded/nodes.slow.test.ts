@@ -128,7 +128,7 @@ test("the leader's work moves with the leadership", async () => {
 });
 
 test("a member joins by a snapshot in pieces, restarts, and leaves", async () => {
-  const { nodes, start, notices } = await startNodes(1, newList);
+  const { nodes, start, notices, warnings } = await startNodes(1, newList);
   const [first] = nodes as [(typeof nodes)[0]];
   await first.submit("with id", { id: "a" });
   // More than a segment, so that the trim frees one.
@@ -151,17 +151,19 @@ test("a member joins by a snapshot in pieces, restarts, and leaves", async () =>
   expect(second.machine.state.items.length).toBeGreaterThan(3000);
   expect(await second.read(sizes)).toEqual(expected);
   expect(await second.leave()).toEqual({ kind: "clean" });
+  expect(warnings.join()).not.toContain("was removed");
   await expect(start(1)).rejects.toThrow("n1 was removed from the cluster");
   expect(await first.submit("alone")).toBe(expected.length + 1);
 });
 
 test("a member that was removed says so, until it is added again", async () => {
-  const { nodes } = await startNodes(3, newList);
+  const { nodes, warnings } = await startNodes(3, newList);
   const [kept, , removed] = nodes as [(typeof nodes)[0], unknown, (typeof nodes)[0]];
   await removed.submit("a");
   const address = removed.status().members[2]?.address as string;
   await kept.client.changeMembership({ kind: "remove", name: "n2" });
   await expect.poll(() => removed.status().conditions).toContain("not-a-member");
+  await expect.poll(() => warnings.join()).toMatch(/n2 condition-began: .* with `join`/);
   expect(await errorOf(removed.read(() => 1))).toMatchObject({ code: "removed" });
   expect(await errorOf(removed.submit("b"))).toMatchObject({
     code: "removed",

@@ -13,6 +13,7 @@ export async function startNodes<M extends StateMachine>(count: number, machine:
   const peers = Object.fromEntries(addresses.slice(0, count).map((each, nth) => [`n${nth}`, each]));
   const started: EmbeddedNode<M>[] = [];
   const notices: string[] = [];
+  const warnings: string[] = [];
   onTestFinished(async () => {
     await Promise.all(started.map((node) => node.stop()));
     rmSync(folder, { recursive: true, force: true });
@@ -25,14 +26,17 @@ export async function startNodes<M extends StateMachine>(count: number, machine:
       dataDir: path.join(folder, `n${nth}`),
       machine: machine(),
       electionTimeoutMs: 400,
-      onNotice: ({ what }) => notices.push(`n${nth} ${what}`),
+      onNotice: ({ what, level, facts }) => {
+        notices.push(`n${nth} ${what}`);
+        if (level !== "info") warnings.push(`n${nth} ${what}: ${facts["why"]}`);
+      },
       ...(nth < count ? { peers } : { join: addresses.slice(0, 1) }),
     });
     started.push(node);
     return node;
   };
   const nodes = await Promise.all(Array.from({ length: count }, (_, nth) => start(nth)));
-  return { nodes, start, notices };
+  return { nodes, start, notices, warnings };
 }
 
 export const errorOf = (call: Promise<unknown>) =>
