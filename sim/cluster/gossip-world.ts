@@ -1,11 +1,12 @@
 // Runs many members that only gossip, without a log, on one virtual network. For tests of
 // membership and of failure detection.
 
+import { setImmediate } from "node:timers/promises";
 import type { MembershipPorts } from "../../src/api/gossip-host/membership-api.ts";
 import { type Address, splitHostPort } from "../../src/core/base/address.ts";
 import { assert } from "../../src/core/base/assert.ts";
 import { freeze } from "../../src/core/base/encoding/bytes.ts";
-import type { Micros } from "../../src/core/base/ids.ts";
+import { type Micros, millis } from "../../src/core/base/ids.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
 import { parseIp } from "../../src/core/base/parse-ip.ts";
 import { Prng } from "../../src/core/base/prng.ts";
@@ -145,6 +146,29 @@ export class GossipWorld {
   /** Runs all events of this time span. */
   run(span: Micros): void {
     this.timeline.advanceTo(this.timeline.now + span);
+  }
+
+  /** Lets time and promises run until the condition holds. False if that takes longer than `withinMs`. */
+  async until(isSo: () => boolean, withinMs: number = Infinity): Promise<boolean> {
+    const deadline = this.timeline.now + withinMs * 1000;
+    // Time and promises take turns, because each waits for the other.
+    for (await setImmediate(); !isSo(); await setImmediate()) {
+      if (this.timeline.now > deadline) return false;
+      if (this.timeline.next === Infinity) this.run(millis(1));
+      else this.timeline.advance();
+    }
+    return true;
+  }
+
+  /** Awaits a promise that needs time to pass. */
+  async settle<Value>(promise: Promise<Value>): Promise<Value> {
+    let isSettled = false;
+    const done = (): void => {
+      isSettled = true;
+    };
+    promise.then(done, done);
+    await this.until(() => isSettled);
+    return promise;
   }
 
   /** Accepts the name of a member, or an address as `localAddr` shows it. */

@@ -1,4 +1,4 @@
-// What the callers of an embedded node are promised, as far as they can observe it.
+// What the callers of the libraries are promised, as far as they can observe it.
 
 import { CairnError } from "../../src/client/errors.ts";
 import { Rejection } from "../../src/embedded/commands/rejection.ts";
@@ -16,6 +16,15 @@ export const LIBRARY_PROPERTIES = [
   "machine-woken",
   "work-while-leading",
   "removal-told",
+  "join-votes",
+  "removed-stays-out",
+  "raft-bytes-read-back",
+  "raft-damage-noticed",
+  "raft-timeouts",
+  "raft-linearizable",
+  "raft-goes-on",
+  "handler-contained",
+  "handler-reported",
 ] as const;
 export type LibraryProperty = (typeof LIBRARY_PROPERTIES)[number];
 
@@ -24,6 +33,7 @@ export class BrokenGuarantee extends Error {
 
   constructor(property: LibraryProperty, what: string) {
     super(what);
+    this.name = property;
     this.property = property;
   }
 }
@@ -43,7 +53,12 @@ interface Submission {
 
 /** Rare outcomes, which the seeds together must reach. */
 export type LibrarySituation =
-  "result-lost" | "outcome-unknown" | "no-effect" | "id-repeated" | "lease-seen";
+  | "result-lost"
+  | "outcome-unknown"
+  | "no-effect"
+  | "id-repeated"
+  | "lease-seen"
+  | "join-interrupted";
 
 export class LibraryChecks {
   readonly reached: Set<LibrarySituation> = new Set();

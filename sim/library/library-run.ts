@@ -3,22 +3,15 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnError } from "../../src/client/errors.ts";
-import type { Instant } from "../../src/core/base/ids.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { COMMAND_TOPIC } from "../../src/embedded/commands/batch.ts";
 import { type CommandMachine, commands } from "../../src/embedded/commands/command-machine.ts";
 import type { EmbeddedNode } from "../../src/embedded/embedded-node.ts";
-import type { Violation } from "../observe/observer.ts";
 import type { AppTools } from "../tools/app/app-tools.ts";
 import { simulateApp } from "../tools/app/simulate-app.ts";
-import { AppFailure } from "../tools/app/story/app-failure.ts";
+import { joinAndLeave, LATER_MEMBER } from "./joining-run.ts";
 import { Ledger, type LedgerCommand } from "./ledger.ts";
-import {
-  BrokenGuarantee,
-  LibraryChecks,
-  type LibrarySituation,
-  promised,
-} from "./library-checks.ts";
+import { type LibraryChecks, promised } from "./library-checks.ts";
 
 type LedgerMachine = CommandMachine<Ledger>;
 type LedgerNode = EmbeddedNode<LedgerMachine>;
@@ -32,30 +25,23 @@ const OPTIONS = {
   logSizes: { applyBytesMax: 256, checkpointFirstBytes: 128 },
 };
 
+const WITH_LEDGER = {
+  machine: () => commands(new Ledger()),
+  runsTwice: false,
+  busyLimitMs: 60_000,
+};
 const REMOVAL = { kind: "remove-member", nodes: [2], atMs: 500, forMs: 20_000 } as const;
 
-export interface LibraryReport {
-  readonly verdict: "pass" | "safety";
-  readonly violation: Violation | null;
-  readonly reached: ReadonlySet<LibrarySituation>;
-  readonly story: readonly string[];
+/** Rejects with an AppFailure if a promise is broken. */
+export async function runCommands(seed: string, checks: LibraryChecks): Promise<void> {
+  const app = (tools: AppTools<LedgerMachine>) => new LibraryRun(tools, checks, seed).run();
+  await simulateApp({ seed, faults: [], options: OPTIONS }, app, WITH_LEDGER);
+  await simulateApp({ seed, faults: [REMOVAL] }, checkRemoval, WITH_LEDGER);
 }
 
-export async function runLibrarySeed(seed: string): Promise<LibraryReport> {
-  const checks = new LibraryChecks();
-  const { reached } = checks;
-  const app = (tools: AppTools<LedgerMachine>) => new LibraryRun(tools, checks, seed).run();
-  const options = { machine: () => commands(new Ledger()), runsTwice: false, busyLimitMs: 60_000 };
-  try {
-    const { story } = await simulateApp({ seed, faults: [], options: OPTIONS }, app, options);
-    await simulateApp({ seed, faults: [REMOVAL] }, checkRemoval, options);
-    return { verdict: "pass", violation: null, reached, story };
-  } catch (error) {
-    if (!(error instanceof AppFailure)) throw error;
-    const property = error.cause instanceof BrokenGuarantee ? error.cause.property : error.code;
-    const violation = { property, facts: [error.message], at: 0 as Instant, node: null };
-    return { verdict: "safety", violation, reached, story: [] };
-  }
+export async function runJoining(seed: string, checks: LibraryChecks): Promise<void> {
+  const plan = { seed, faults: [LATER_MEMBER], options: OPTIONS };
+  await simulateApp(plan, joinAndLeave(seed, checks), WITH_LEDGER);
 }
 
 /** A member that is removed while it reads hears that within seconds. */

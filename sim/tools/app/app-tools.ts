@@ -44,7 +44,10 @@ export interface AppTools<M extends StateMachine = StateMachine> {
    * so call this again. Its `machine` needs the option `machine`.
    */
   embed(name: string): Promise<EmbeddedNode<M>>;
-  /** Calls `hook` with the name of each node that a fault adds, so that a process can embed it. */
+  /**
+   * Calls `hook` with the name of each node that the fault `add-member` starts. If a process embeds it, it
+   * joins as with the option `join` of `createNode`. Otherwise an operator adds it.
+   */
   onMemberAdded(hook: (name: string) => unknown): void;
   /** The true time in milliseconds, for mocks and checks. `Date.now()` of a spawned process may be wrong. */
   now(): number;

@@ -5,6 +5,7 @@
 import type { NodeHost } from "../../../src/core/node/ports.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
 import { EmbeddedNode } from "../../../src/embedded/embedded-node.ts";
+import { joinCluster } from "../../../src/embedded/joining.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { NodeService } from "../../programs/node-service.ts";
@@ -21,6 +22,8 @@ export interface EmbeddingPorts {
   /** Adds a line to the story. */
   tell(line: string): void;
   isSpawned(process: AppProcess): boolean;
+  /** Whether the node has to add itself, as with the option `join`. No operator then does. */
+  claimJoin(computer: SimComputer): boolean;
   /** Ends a spawned process, which then starts again. */
   crash(process: AppProcess, why: string): void;
 }
@@ -30,6 +33,8 @@ interface Embedding {
   readonly computer: SimComputer;
   readonly process: AppProcess;
   readonly node: EmbeddedNode;
+  /** Null if it does not join by itself. */
+  readonly joined: Promise<void> | null;
   end(how: Stopped): void;
 }
 
@@ -54,7 +59,7 @@ export class EmbeddedNodes {
     this.#ports = ports;
   }
 
-  /** Resolves when the node serves. A process gets the same object until the node ends. */
+  /** Resolves when the node serves, and a later member when it has joined. A process gets the same object until the node ends. */
   async embed(name: string, process: AppProcess | undefined): Promise<EmbeddedNode> {
     const { computers, timeline } = this.#world.datacenter;
     const computer = computers.find((each) => each.name === name);
@@ -75,7 +80,9 @@ export class EmbeddedNodes {
     }
     if (process.clock !== null) process.clock.home = computer;
     const known = this.#embeddingsOf(computer).find((each) => each.process === process);
-    return (known ?? this.#open(computer, process)).node;
+    const { node, joined } = known ?? this.#open(computer, process);
+    if (joined !== null) await joined;
+    return node;
   }
 
   nodesIn(process: AppProcess): SimComputer[] {
@@ -128,7 +135,8 @@ export class EmbeddedNodes {
       closeServers: async () => undefined,
       release: async () => undefined,
     });
-    const embedding = { computer, process, node, end };
+    const joined = this.#ports.claimJoin(computer) ? joinCluster(node, computer.address) : null;
+    const embedding = { computer, process, node, joined, end };
     this.#embeddings.add(embedding);
     return embedding;
   }

@@ -124,6 +124,7 @@ export class AppSupervisor implements ProcessEvents {
       until: this.#waits.until,
       tell: (line) => story.event(line),
       isSpawned: (process) => !process.isDead && this.#serviceOf(process) !== undefined,
+      claimJoin: (computer) => this.strikes.members.claimJoin(computer),
       crash: (process, why) => this.#restart(this.#serviceOf(process) as Service, why),
     });
     this.strikes = new AppStrikes(world, environment.loop, story, {

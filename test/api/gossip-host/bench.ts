@@ -7,7 +7,6 @@ import {
   type MembershipOptions,
   openMembership,
 } from "../../../src/api/gossip-host/membership-api.ts";
-import { millis } from "../../../src/core/base/ids.ts";
 import { createMembership } from "../../../src/exports/gossip.ts";
 
 export interface MembershipBench {
@@ -47,22 +46,7 @@ export function onSockets(): MembershipBench {
 
 export function inTheSimulator(seed: string): MembershipBench & { readonly world: GossipWorld } {
   const world = new GossipWorld({ seed, network: USUAL_NETWORK, driftPpmMax: 100 });
-  /** Alternates between virtual time and promises, because each waits for the other. */
-  const step = async (): Promise<void> => {
-    if (world.timeline.next === Number.POSITIVE_INFINITY) world.run(millis(1));
-    else world.timeline.advance();
-    await new Promise((resolve) => setImmediate(resolve));
-  };
-  const settle = async <T>(promise: Promise<T>): Promise<T> => {
-    let isSettled = false;
-    const done = () => {
-      isSettled = true;
-    };
-    promise.then(done, done);
-    await new Promise((resolve) => setImmediate(resolve));
-    while (!isSettled) await step();
-    return promise;
-  };
+  const settle = <T>(promise: Promise<T>) => world.settle(promise);
   return {
     world,
     open: async (options) => {
@@ -71,11 +55,7 @@ export function inTheSimulator(seed: string): MembershipBench & { readonly world
     },
     kill: (member) => settle(member.stop()),
     until: async (isSo, withinMs) => {
-      const deadline = world.timeline.now + withinMs * 1000;
-      while (!isSo()) {
-        if (world.timeline.now > deadline) throw new Error(`not so within ${withinMs} ms`);
-        await step();
-      }
+      if (!(await world.until(isSo, withinMs))) throw new Error(`not so within ${withinMs} ms`);
     },
     settle,
     close: async () => undefined,

@@ -2,22 +2,30 @@
 // checks can fail.
 
 import { expect, test } from "vitest";
-import { runLibrarySeed } from "../../../sim/library/library-run.ts";
+import {
+  LIBRARY_RUNS,
+  type LibraryRun,
+  runLibrarySeed,
+} from "../../../sim/library/library-seeds.ts";
 import { simulateApp } from "../../../sim/sim.ts";
 import { type CommandState, commands } from "../../../src/exports/node.ts";
 import { cases } from "../../effort.ts";
 import { CALM, failureOf, ONCE } from "./helpers.ts";
 
-test("commands, reads, leases and the leader's work keep their promises under faults", async () => {
+test.each([
+  ["library", 3, "id-repeated,lease-seen,no-effect,outcome-unknown,result-lost"],
+  ["library-join", 4, "join-interrupted"],
+  ["library-gossip", 2, ""],
+  ["library-raft", 5, ""],
+  ["library-restarts", 2, ""],
+])("%s keeps its promises under faults", async (name, seeds, situations) => {
   const reached = new Set<string>();
-  for (let seed = 1; seed <= cases(3); seed++) {
-    const report = await runLibrarySeed(`${seed}`);
+  for (let seed = 1; seed <= cases(seeds); seed++) {
+    const report = await runLibrarySeed(LIBRARY_RUNS[name] as LibraryRun, `${seed}`);
     expect(report.violation).toBeNull();
     for (const situation of report.reached) reached.add(situation);
   }
-  expect([...reached].sort().join()).toBe(
-    "id-repeated,lease-seen,no-effect,outcome-unknown,result-lost",
-  );
+  expect([...reached].sort().join()).toBe(situations);
 });
 
 class Words {

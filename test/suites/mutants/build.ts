@@ -17,8 +17,8 @@ import { pathToFileURL } from "node:url";
 import { type Edit, mutate, repositoryRoot } from "./mutant.ts";
 import { withSwitches } from "./switches.ts";
 
-/** The nodes, the simulator, and the program that runs seeds. */
-const FOLDERS = ["src", "sim", "test/suites/mutants"];
+/** The nodes, the simulator, the example of bare Raft, and the program that runs seeds. */
+const FOLDERS = ["src", "sim", "examples/raft", "test/suites/mutants"];
 
 /** A compiled copy of the sources. Call `remove` when it is not needed any more. */
 export interface Build {
@@ -75,7 +75,10 @@ async function build(
 
 /** Compiles each file by itself, without type checks. */
 function compile(root: string, folder: string): void {
-  writeFileSync(path.join(folder, "package.json"), '{ "type": "module" }\n');
+  // The example imports the package by its name.
+  const exports = { "./raft": "./dist/src/exports/raft.js", "./sim": "./dist/sim/sim.js" };
+  const manifest = { name: "cairnlog", type: "module", exports };
+  writeFileSync(path.join(folder, "package.json"), JSON.stringify(manifest));
   const options = {
     extends: path.join(root, "tsconfig.base.json"),
     compilerOptions: {

@@ -22,7 +22,7 @@ export interface Mutant extends Edit {
   readonly source?: string;
   /** The page offers it. A plan with only partitions and crashes must find it. */
   readonly isOnPage?: boolean;
-  /** A plan file, a fuzzer such as `fuzz-links`, a scene such as `mirror-trim-race`, or `library`, that kills it. It is tried under several seeds. */
+  /** A plan file, a fuzzer such as `fuzz-links`, a scene such as `mirror-trim-race`, or a run such as `library-raft`, that kills it. It is tried under several seeds. */
   readonly scenario?: string | undefined;
   /** A row of the table that the bug needs. Seeds that draw it are tried before the others. */
   readonly row?: string;

@@ -28,8 +28,8 @@ export function findMirrorSeed(seed: string): [string, MirrorScene] | null {
   return scene === undefined ? null : [nth, scene];
 }
 
-/** For a seed such as `library#2`: the seed of the embedded library's simulation. */
-export function findLibrarySeed(seed: string): string | null {
-  const [name, nth = "1"] = seed.split("#");
-  return name === "library" ? nth : null;
+/** For a seed such as `library#2` or `library-raft#2`: the name of the simulation, and its seed. */
+export function findLibrarySeed(seed: string): [name: string, seed: string] | null {
+  const [name = "", nth = "1"] = seed.split("#");
+  return /^library(-[a-z]+)?$/.test(name) ? [name, nth] : null;
 }

@@ -1,5 +1,6 @@
 // The program of the process that runs seeds on an edited build (seed-runner-process.ts).
 
+import type { LibraryRun } from "../../../sim/library/library-seeds.ts";
 import type { FaultProfile } from "../../../sim/plan/profiles.ts";
 import type { VerdictName } from "../../../sim/run.ts";
 
@@ -34,17 +35,25 @@ switchOn([]);
 const { runPlanAsync } = await import("../../../sim/run-async.ts");
 const { drawMirrorPlan } = await import("../../../sim/mirror/mirror-plan.ts");
 const { runMirrorPlan } = await import("../../../sim/mirror/mirror-run.ts");
-const { runLibrarySeed } = await import("../../../sim/library/library-run.ts");
+const library = await import("../../../sim/library/library-seeds.ts");
+const { counter } = await import("../../../examples/raft/simulated.ts");
 const { findLibrarySeed, findMirrorSeed, planFor } = await import("./plans.ts");
 const { watchForHangs } = await import("../../../sim/explain/hang-watch.ts");
 
 // The parent takes the end of this process for a failure of its seed.
 watchForHangs(() => [], 2);
 
+const LIBRARY_RUNS: Record<string, LibraryRun> = {
+  ...library.LIBRARY_RUNS,
+  "library-example": (seed) => library.runRaftHost(counter, seed),
+};
+
 function run(seed: string, profile: FaultProfile) {
   const [mirrorSeed, librarySeed] = [findMirrorSeed(seed), findLibrarySeed(seed)];
   if (mirrorSeed !== null) return runMirrorPlan(drawMirrorPlan(...mirrorSeed));
-  return librarySeed === null ? runPlanAsync(planFor(seed, profile)) : runLibrarySeed(librarySeed);
+  if (librarySeed === null) return runPlanAsync(planFor(seed, profile));
+  const [name, nth] = librarySeed;
+  return library.runLibrarySeed(LIBRARY_RUNS[name] as LibraryRun, nth);
 }
 
 process.on("message", async ({ seed, profile, on }: Request) => {

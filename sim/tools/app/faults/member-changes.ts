@@ -14,7 +14,7 @@ const POLL_MS = 20;
 const WAIT_MS = 60_000;
 
 export class MemberChanges {
-  /** Each is called with the name of a new member, once it has been added. */
+  /** Each is called with the name of a new member, as it starts. */
   readonly whenAdded: ((name: string) => void)[] = [];
   readonly #world: World;
   readonly #loop: EventLoop;
@@ -23,6 +23,8 @@ export class MemberChanges {
   readonly #spares: SimComputer[];
   /** The instants until which members are known to be away. A fault begins an event after it is decided. */
   readonly #awayUntil = new Map<SimComputer, number>();
+  /** The later members, and whether a program has embedded each, so that it joins by itself. */
+  readonly #joinsItself = new Map<SimComputer, boolean>();
   #queue: Promise<void> = Promise.resolve();
 
   constructor(world: World, loop: EventLoop, story: AppStory) {
@@ -44,6 +46,12 @@ export class MemberChanges {
     if (2 * working.length <= this.#members.length) return false;
     for (const each of computers) this.#awayUntil.set(each, now + forMs * 1000);
     return true;
+  }
+
+  /** True for a later member, which the operator then leaves to add itself. */
+  claimJoin(computer: SimComputer): boolean {
+    if (this.#joinsItself.has(computer)) this.#joinsItself.set(computer, true);
+    return this.#joinsItself.has(computer);
   }
 
   /** Resolves when the cluster is whole again. `begins` is called for each node that is struck. */
@@ -80,13 +88,15 @@ export class MemberChanges {
       computer.isHeld = false;
       computer.maybeStart();
     });
-    await this.#sleep(forMs);
-    if (!(await this.#change(computer, "add-member"))) return;
-    this.#members.push(computer);
+    this.#joinsItself.set(computer, false);
     for (const hook of this.whenAdded) hook(computer.name);
+    await this.#sleep(forMs);
+    if (await this.#change(computer, "add-member")) this.#members.push(computer);
   }
 
   async #removeFor(computer: SimComputer, forMs: number): Promise<void> {
+    // A removed member cannot add itself again.
+    this.#joinsItself.delete(computer);
     await this.#change(computer, "remove-member");
     await this.#sleep(forMs);
     this.#story.event(`${computer.name} is restarted, to be added again`);
@@ -107,6 +117,7 @@ export class MemberChanges {
       const { raft } = datacenter.faults.find("leader");
       const isVoter = raft?.membership.voters.map(memberName).includes(computer.member);
       if (raft?.role === "leader" && isVoter === isAdded) return true;
+      if (this.#joinsItself.get(computer) === true) return false;
       isAnswered = workload.add([
         isAdded ? { kind, ...operation, asVoter: true } : { kind, ...operation },
       ]);
