@@ -41,7 +41,7 @@ export class CutEvents implements Observer {
   pathsMended(): void {
     this.#checkStall();
     this.#cuts--;
-    this.#log.add(null, "mends");
+    this.#log.add(null, "heals");
   }
 
   afterTurn(node: Computer): void {

@@ -3,7 +3,7 @@
 //   n2 logs copy-waits                          it happens at least once
 //   count leaders = 2                           also <, <=, > and >=
 //   logs disk-room, then logs hands-over        in this order; other events may come in between
-//   mends, then acknowledges = 0, until mends   counts only between two events
+//   heals, then acknowledges = 0, until heals   counts only between two events
 //
 // An event without a node is one of any node, and `*` stands for any text. sim/expected finds the events.
 
@@ -33,7 +33,7 @@ export const EXPECTED_EVENTS = {
   "commits-past-gap": "PARTITION: a group first gets an offset beyond the gap of a restore",
 
   cuts: "a fault cuts paths; the node is the leader of that moment",
-  mends: "those paths work again",
+  heals: "those paths work again",
   acknowledges: "a simple client's append succeeds",
   "acknowledges-cut": "the same while paths are cut",
   "raises-term-cut": "TERM: a node has a higher term than any at the last cut, which still lasts",

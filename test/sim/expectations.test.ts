@@ -10,7 +10,7 @@ import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { Engine } from "../../sim/tools/page/engine.ts";
 
-const EVENTS = ["n0 starts", "n1 starts", "n0 logs a", "- mends", "n1 logs a-b", "- mends"];
+const EVENTS = ["n0 starts", "n1 starts", "n0 logs a", "- heals", "n1 logs a-b", "- heals"];
 const TOTALS = { count: { leaders: 2 }, mark: {} };
 
 test.for([
@@ -24,10 +24,10 @@ test.for([
   ["n0 starts, then n1 starts", null],
   ["n1 starts, then n0 starts", "the run has 0"],
   ["crashes, then starts = 0", "step 1 did not happen"],
-  ["mends, then logs * = 1, until mends", null],
-  ["mends, then starts = 0, until crashes", "its end did not happen"],
-  ["starts = mends", null],
-  ["starts > mends", "the run has 2 and 2"],
+  ["heals, then logs * = 1, until heals", null],
+  ["heals, then starts = 0, until crashes", "its end did not happen"],
+  ["starts = heals", null],
+  ["starts > heals", "the run has 2 and 2"],
   ["count leaders >= 2", null],
   ["count leader = 0", "no count or mark has this name"],
   ["mark constructor = 0", "no count or mark has this name"],

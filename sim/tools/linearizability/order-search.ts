@@ -152,17 +152,7 @@ export class OrderSearch {
     const open = leaves ? others : this.#markContent(others, state);
     const started = this.#admit(open, parent.started, state);
     this.#budget.left -= Math.floor(open.length / LOOKS_PER_STEP);
-    const { assumed } = parent;
-    this.#visit({
-      state,
-      started,
-      open,
-      assumed,
-      call,
-      parent,
-      sibling: undefined,
-      tried: LEAVING,
-    });
+    this.#visit(extend(parent, call, state, started, open, parent.assumed));
   }
 
   /** The state after an open call; null if its result does not fit. */
@@ -216,16 +206,7 @@ export class OrderSearch {
       if (twins.has(state) && isDeepStrictEqual(twins.get(state), call.input)) continue;
       twins.set(state, call.input);
       const [assumed, open] = [[...before, nth], this.#markContent(parent.open, state)];
-      const prefix = {
-        state,
-        started,
-        open,
-        assumed,
-        call,
-        parent,
-        sibling: undefined,
-        tried: LEAVING,
-      };
+      const prefix = extend(parent, call, state, started, open, assumed);
       // PERF: most assumptions lead nowhere, and are not worth the memo's memory.
       if (isChained || open !== parent.open) this.#visit(prefix);
       else this.#stack.push(prefix);
@@ -324,4 +305,16 @@ function covers(known: Prefix, prefix: Prefix): boolean {
 export function isSameResult(one: unknown, other: unknown): boolean {
   if (typeof one !== "object") return one === other || Object.is(one, other);
   return isDeepStrictEqual(one, other, { skipPrototype: true });
+}
+
+/** The prefix that has one more call than `parent`. */
+function extend(
+  parent: Prefix,
+  call: RecordedCall,
+  state: ModelState,
+  started: number,
+  open: Prefix["open"],
+  assumed: Prefix["assumed"],
+): Prefix {
+  return { state, started, open, assumed, call, parent, sibling: undefined, tried: LEAVING };
 }
