@@ -11,7 +11,7 @@ import { readCertificates } from "../client/connection/pem-certificates.ts";
 import { plural } from "../core/base/encoding/counts.ts";
 import { compareStalls, type GroupStall } from "../core/base/group-stalls.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
-import { type ClusterFinding, findingOf, type ProblemCode } from "../core/base/problems.ts";
+import { type ClusterFinding, findingOf } from "../core/base/problems.ts";
 import { describeStall } from "../terminal/effects/group-facts.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
@@ -55,9 +55,11 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
     ),
     ...unchecked,
     ...(await ofListeners(seen)),
-    ...(await ofGroups(target, seen, found)),
     ...ofOwnCertificate(target),
   ]);
+  // Folding would keep only one of the findings that have the same code.
+  for (const finding of await ofGroups(target, seen, found))
+    causes.push({ ...finding, consequences: [] });
   const faults = causes.filter(({ level }) => level === "fault").length;
   const warnings = causes.length - faults;
   const lines = causes.flatMap(({ code, level, what, remedy, consequences }) => [
@@ -167,8 +169,12 @@ async function ofGroups(
     }
     const stalls = stuck
       .sort((a, b) => compareStalls(a.stall, b.stall))
-      .map(({ name, stall }) => `${name} (${describeStall(stall)})`);
-    return [...nameGroups("group-stuck", stalls), ...nameGroups("offsets-expired", names)];
+      .map(({ name, stall }) => `${name}: ${describeStall(stall)}`);
+    const expired = shorten(names).join(", ");
+    return [
+      ...shorten(stalls).map((stall) => findingOf("group-stuck", [], stall)),
+      ...(expired === "" ? [] : [findingOf("offsets-expired", [], expired)]),
+    ];
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     const isExplained =
@@ -181,10 +187,10 @@ async function ofGroups(
   }
 }
 
-function nameGroups(code: ProblemCode, all: readonly string[]): ClusterFinding[] {
+function shorten(all: readonly string[]): string[] {
   const names = all.slice(0, GROUPS_NAMED_MAX);
   if (all.length > names.length) names.push(`${all.length - names.length} more`);
-  return names.length === 0 ? [] : [findingOf(code, [], names.join(", "))];
+  return names;
 }
 
 function skipGroups(why: string): ClusterFinding[] {

@@ -8,6 +8,8 @@ export const EXIT = {
   ok: 0,
   /** The command failed. Standard error says why. */
   failed: 1,
+  /** The command has worked, and what it was to print does not exist. */
+  absent: 2,
   /** The command line, the environment or a configuration file is wrong (EX_USAGE of sysexits). */
   usage: 64,
   /** Ctrl-C before the work was complete (128 + SIGINT). */

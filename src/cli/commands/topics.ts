@@ -46,7 +46,7 @@ export function addTopics(root: Command): void {
     (await module()).runTopicDescribe(name, flags),
   );
   const got =
-    "Print the latest value of a key. It fails if there is none, and reads the whole topic.";
+    "Print the latest value of a key. It reads the whole topic, and exits with 2 if there is none.";
   add("get <NAME> <KEY>", got, "get prices plum", "the record as one JSON object").action(
     async (name, key, flags) =>
       (await import("../records/key-value.ts")).runKeyValue(name, key, flags),

@@ -1,7 +1,7 @@
 // `cairn topics get`: prints the latest value of a key.
 
 import { lookUpKey } from "../../client/reads/key-lookup.ts";
-import { CommandError } from "../../terminal/exit.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output, printNote } from "../../terminal/terminal.ts";
 import { withLeader } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
@@ -12,9 +12,11 @@ export async function runKeyValue(topic: string, key: string, flags: OutputFlags
     lookUpKey(client, topic, key),
   );
   for (const warning of warnings) printNote(`warning: ${warning}`);
-  if (record === null) throw new CommandError(`${topic} has no value for the key ${key}`);
+  if (record === null)
+    throw new CommandError(`${topic} has no value for the key ${key}`, EXIT.absent);
   const place = `offset ${record.offset} of ${topic}/${record.partition}`;
-  if (state === "deleted") throw new CommandError(`the key ${key} was deleted, at ${place}`);
+  if (state === "deleted")
+    throw new CommandError(`the key ${key} was deleted, at ${place}`, EXIT.absent);
   const pieces: Uint8Array[] = [];
   const format = formatterOf(
     { topic, json: flags.json === true },

@@ -394,7 +394,7 @@ const CLIENT_PROBLEMS = {
     "check the firewall and the advertised addresses, or run this where the clients are",
   ),
   "group-stuck": warning(
-    "these groups have records to process, and make no progress",
+    "a group with records to process is stuck",
     "see `cairn groups describe NAME`; fix the cause of the error, resume the worker, or end the transaction with `cairn transactions abort`",
   ),
   "offsets-expired": warning(

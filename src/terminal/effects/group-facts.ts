@@ -17,7 +17,7 @@ const COUNTED_OFFSETS_MAX = 200;
 const REASONS: Readonly<Record<GroupStall["reason"], string>> = {
   outage: "its worker waits for the end of an outage",
   paused: "its worker is paused",
-  retrying: "its worker keeps retrying a record",
+  retrying: "its worker waits to try a record again",
   stopped: "an error has stopped its worker",
   transaction: "an open transaction holds it back",
   "no-members": "it has no members",

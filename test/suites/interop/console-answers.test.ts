@@ -100,7 +100,7 @@ describe.skipIf(isExcused)("the console", { timeout: 180_000 }, () => {
     const reasons = {
       "z-paused": /is paused/,
       "z-letters": /outage: Error: <b>db<\/b> refuses/,
-      "z-endless": /keeps retrying a record: Error: declined/,
+      "z-endless": /waits to try a record again: Error: declined/,
       "z-default": /an error has stopped its worker: Error: declined/,
       "z-kafka": /an open transaction holds it back: slow\//,
     };

@@ -120,9 +120,10 @@ describe.skipIf(isExcused)("a user with partial rights", { timeout: 180_000 }, (
     );
     expect(ends).toMatchObject([
       { code: 0, stdout: "new\n" },
-      { code: 1, stdout: "", stderr: expect.stringContaining("was deleted") },
-      { code: 1, stdout: "", stderr: expect.stringContaining("has no value") },
+      { code: 2, stdout: "", stderr: expect.stringContaining("was deleted") },
+      { code: 2, stdout: "", stderr: expect.stringContaining("has no value") },
     ]);
+    expect(await ask("topics get no-such-topic plum")).toMatchObject({ code: 1, stdout: "" });
   });
 
   test("the console reads the offloaded records of a topic", async () => {
