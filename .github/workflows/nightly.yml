@@ -43,7 +43,7 @@ jobs:
     timeout-minutes: 90
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: npm ci

@@ -90,16 +90,16 @@ test("the examples of the pages compile and run", { timeout: 300_000 }, async ()
   }).ended;
   expect(stderr).toBe("");
   expect(code).toBe(0);
-  expect(stdout).toContain("-- README-1\n0 2 apples\n");
+  expect(stdout).toContain("-- README-2\n0 2 apples\n");
   // Both examples of groups commit their work.
-  writeFileSync(path.join(folder, "try.mjs"), programsOf("README.md")[0] ?? "");
+  writeFileSync(path.join(folder, "try.mjs"), programsOf("README.md")[1] ?? "");
   const again = await new Running(process.execPath, ["try.mjs"], { cwd: folder }).ended;
   expect(again).toMatchObject({ code: 0, stdout: "1 2 apples\n" });
   await using client = connect(fromProfile({ file: path.join(folder, ".cairn", "profile.yaml") }));
   const committed = await client.group("audit").committed("events");
   expect(committed).toEqual([100]);
   expect(stdout).toContain("-- transactions-2\nreceived 5\n");
-  expect(stdout).toContain("-- README-2\n5\n5\n");
+  expect(stdout).toContain("-- README-1\n5\n5\n");
   expect(stdout).toContain("-- embedding-1\n1 ann\n-- embedding-2\n{ apple: 2, pear: 1 }\n");
   expect(stdout).toContain("-- raft-1\nhello from ann is committed\n");
 });

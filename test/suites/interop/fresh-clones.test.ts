@@ -2,9 +2,19 @@
 // combinations cover each npm, and machines with and without a C++ compiler. The clones
 // have the last commit, without the changes of the working tree.
 
-import { existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
+import { withSeed } from "../../effort.ts";
 import { tarballOf } from "../../npm.ts";
 import { run } from "../deploy/tools.ts";
 import { Running, repository, useFolder, useProgram } from "../e2e/program.ts";
@@ -149,22 +159,43 @@ describe("npm 12, which blocks install scripts,", TIMEOUT, () => {
     return new Terminal(path.join(folder, name), setup);
   };
 
-  async function expectMappedIndex(name: string, ...source: string[]): Promise<void> {
+  async function expectInstalled(name: string, ...source: string[]): Promise<void> {
     const project = terminalIn(name);
     writeFileSync(path.join(project.cwd, "package.json"), "{}");
     await project.run("npm", "install", ...source);
     const { stdout } = await project.run("npx", "--no-install", "cairn", "demo");
     expect(stdout).toContain("index: mmap");
+    await expectReadmePrograms(project);
   }
 
-  test("packs a fresh clone, and installs a package with the mapped index", async () => {
+  async function expectReadmePrograms(project: Terminal): Promise<void> {
+    const readme = readFileSync(path.join(project.cwd, "node_modules/cairnlog/README.md"), "utf8");
+    const programs = [...readme.matchAll(/Save this as `(.+?)`.*?```[jt]s\n(.*?)```/gis)];
+    expect(programs.map(([, name]) => name)).toEqual(["counter.ts", "property.mjs", "try.mjs"]);
+    const [port] = await findFreePorts(1);
+    for (const [, name = "", text = ""] of programs)
+      writeFileSync(path.join(project.cwd, name), withSeed(text.replaceAll(":8401", `:${port}`)));
+    const print = async (name: string) => (await project.run("node", name)).stdout;
+    expect([await print("counter.ts"), await print("counter.ts")]).toEqual(["5\n5\n", "10\n10\n"]);
+    await project.run("npm", "install", "fast-check");
+    expect(await print("property.mjs")).toContain("have kept every guarantee");
+    const cluster = project.start("node_modules/.bin/cairn", "dev");
+    onTestFinished(async () => void (cluster.child.kill() && (await cluster.ended)));
+    await cluster.says(/n1 127\.0\.0\.1:\d+ /);
+    expect([await print("try.mjs"), await print("try.mjs")]).toEqual([
+      "0 2 apples\n",
+      "1 2 apples\n",
+    ]);
+  }
+
+  test("packs a fresh clone, and installs a package that has the mapped index and runs the README's programs", async () => {
     const clone = terminalIn("packed");
     run("git", ["clone", "--quiet", repository, clone.cwd]);
     const { stdout } = await clone.run("npm", "pack", "--json", "--foreground-scripts=false");
-    await expectMappedIndex("from-tarball", path.join(clone.cwd, tarballOf(stdout)));
+    await expectInstalled("from-tarball", path.join(clone.cwd, tarballOf(stdout)));
   });
 
   test("installs such a package from a Git URL", async () => {
-    await expectMappedIndex("from-git", "--allow-git=root", `git+file://${repository}`);
+    await expectInstalled("from-git", "--allow-git=root", `git+file://${repository}`);
   });
 });
