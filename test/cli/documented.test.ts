@@ -16,7 +16,8 @@ const pages = readdirSync("docs", { recursive: true, encoding: "utf8" })
   .map((name) => `docs/${name}`);
 
 function mistakesIn(text: string): string[] {
-  const lines = text.replaceAll("\\\n", "").match(/(?<=(?:^ *|`|\| )cairn )[a-z][^`|#\n]*/gm) ?? [];
+  const lines =
+    text.replaceAll("\\\n", "").match(/(?<=(?:^ *|`|\| |set -C; )cairn )[a-z][^`|#\n]*/gm) ?? [];
   return lines.filter((line) => !isKnown(line.trim().split(/ +/)));
 }
 
