@@ -14,7 +14,7 @@ const page = (one: string) =>
 /** Writes the rows as they come back from `--json`. */
 function write(rows: readonly Row[]) {
   using root = mkdtempDisposableSync(path.join(tmpdir(), "cairn-pages-"));
-  const file = path.join(root.path, "docs/page.md");
+  const file = path.join(root.path, "docs", "page.md");
   mkdirSync(path.dirname(file));
   writeFileSync(file, page("old\n"));
   const lines = rows.map((each) => JSON.stringify({ ...each, run }));
