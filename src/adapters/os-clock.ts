@@ -18,7 +18,7 @@ import type { Clock, ClockInbox } from "../core/ports/clock.ts";
 /** setTimeout turns a longer delay into 1 ms (Node's TIMEOUT_MAX). */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** How many rings per round of the loop may come before the sockets were polled. */
+/** After this many rings at once, the next one waits until the sockets were polled. */
 const AT_ONCE_MAX = 3;
 /**
  * With more requests than this before one ring, the clock is under load. One append on a leader may
@@ -79,10 +79,11 @@ export class OsClock implements Clock {
     if (this.#closed || this.#isTurnBeginning) return;
     this.#soonAsked = true;
     this.#askers++;
-    this.#checkLater();
-    if (this.#underLoad > 0 || this.#atOnceLeft === 0 || this.#atOnceAsked) return;
-    this.#atOnceAsked = true;
-    queueMicrotask(() => this.#ringAtOnce());
+    if (this.#underLoad > 0 || this.#atOnceLeft === 0) this.#checkLater();
+    else if (!this.#atOnceAsked) {
+      this.#atOnceAsked = true;
+      queueMicrotask(this.#ringAtOnce);
+    }
   }
 
   /** As `wakeSoon`, and runs `run` once before the node's turn. */
@@ -104,13 +105,16 @@ export class OsClock implements Clock {
   }
 
   /** Runs in a microtask, after the caller of `wakeSoon` has returned. */
-  #ringAtOnce(): void {
+  readonly #ringAtOnce = (): void => {
     this.#atOnceAsked = false;
+    if (!this.#soonAsked) return;
     // The turn would let time pass before the ready sockets are read.
-    if (!this.#soonAsked || this.#alarmAt <= this.now() + DUE_MARGIN) return;
-    this.#atOnceLeft--;
-    this.#ring();
-  }
+    if (this.#alarmAt <= this.now() + DUE_MARGIN) this.#checkLater();
+    else {
+      this.#atOnceLeft--;
+      this.#ring();
+    }
+  };
 
   #arm(): void {
     const micros = this.#alarmAt - this.now();

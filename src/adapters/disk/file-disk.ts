@@ -20,6 +20,7 @@ import {
   statfs,
   truncate,
   unlink,
+  writev,
   writevSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -29,6 +30,7 @@ import type { DiskErrorCode, DiskOperation, DiskResult, FileRange } from "../../
 import { freeze } from "../../core/base/encoding/bytes.ts";
 import type { Disk, DiskInbox } from "../../core/ports/disk.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
+import { joinedIfSmall } from "../small-parts.ts";
 import { blockBytesOf } from "./block-size.ts";
 import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";
 import type { IndexKind, IndexMaps } from "./file-index.ts";
@@ -73,6 +75,13 @@ interface WaitingWrite {
   sync: Sync | null;
 }
 
+/** A write to an idle file. It waits for its sync until the end of the tick. */
+interface HeldWrite extends WaitingWrite {
+  readonly write: Write;
+  /** Whether this thread makes it, instead of the thread pool. */
+  readonly isDirect: boolean;
+}
+
 /** A message to a thread costs about as much as so many trips through the pool. */
 const THREAD_RANGES_MIN = 4;
 /** From so many ranges on, the thread is worth it even if this one may wait for the disk. */
@@ -99,8 +108,7 @@ export class FileDisk implements Disk {
   readonly #direct: DirectWrites;
   readonly #directReads: DirectReads;
   readonly #readThread = new ReadThread();
-  /** A write that will be made on this thread, and its sync. */
-  #held: (WaitingWrite & { readonly write: Write }) | null = null;
+  #held: HeldWrite | null = null;
   #inbox: DiskInbox | null = null;
   #closed = false;
 
@@ -153,10 +161,7 @@ export class FileDisk implements Disk {
     return true;
   }
 
-  /**
-   * Holds a small write and its sync until the end of the tick, if they can be made on this thread
-   * with nothing to wait for.
-   */
+  /** Holds a write and its sync until the end of the tick, if the file has nothing else to wait for. */
   #maybeHold(operation: DiskOperation): boolean {
     const held = this.#held;
     if (held !== null) {
@@ -166,10 +171,11 @@ export class FileDisk implements Disk {
       return true;
     }
     if (operation.kind !== "write-at" || this.#tails.has(operation.file)) return false;
-    if (!this.#direct.mayWaitFor(operation.parts)) return false;
-    this.#held = { write: operation, sync: null };
-    // Two ticks later: the messages of this turn leave with the next one, and must not wait.
-    process.nextTick(process.nextTick, () => this.#writeHeld());
+    const isDirect = this.#direct.mayWaitFor(operation.parts);
+    this.#held = { write: operation, sync: null, isDirect };
+    // The messages of this turn leave with the next tick, and must not wait for a direct write.
+    if (isDirect) process.nextTick(process.nextTick, this.#writeHeld);
+    else process.nextTick(this.#writeHeld);
     return true;
   }
 
@@ -181,40 +187,48 @@ export class FileDisk implements Disk {
     if (held.sync !== null) this.#enqueue(held.sync);
   }
 
-  /** PERF: the usual way takes many promises, for which the acknowledgement would wait. */
-  #writeHeld(): void {
+  /**
+   * Makes the held write and its sync with one system call. PERF: the queue of a busy file takes two
+   * dozen promises, for which the acknowledgement would wait.
+   */
+  readonly #writeHeld = (): void => {
     if (this.#held === null) return;
-    const { write, sync } = this.#held;
-    const open = sync === null ? null : this.#files.maybeOpen(write.file);
+    const { write, sync, isDirect } = this.#held;
+    const { file, position, parts } = write;
+    const open = sync === null ? null : this.#files.maybeOpen(file);
     if (sync === null || open === null || open.durableFd === null || !open.isDurable) {
       this.#enqueueHeld();
       return;
     }
     this.#held = null;
-    const result = this.#writeNow(write, open, open.durableFd);
-    if (result === null) this.#enqueue(write);
-    else this.#complete(write, result);
-    if (result === DONE) this.#complete(sync, DONE);
-    else this.#enqueue(sync);
-  }
-
-  /** Waits for the disk. Null if the write is incomplete, and the thread pool has to repeat it. */
-  #writeNow(write: Write, open: OpenFile, durableFd: number): DiskResult | null {
-    const { file, position, parts } = write;
     open.dirty = true;
     open.isDurable = false;
-    try {
-      const begun = performance.now();
-      const written = writevSync(durableFd, parts, position);
-      this.#direct.took(performance.now() - begun);
-      if (written < parts.reduce((sum, { length }) => sum + length, 0)) return null;
-      checkNamed(file, open);
-    } catch (error) {
-      return isShortage(error) ? null : failed(write, error);
+    const begunMs = performance.now();
+    const judge = (written: number | Error): DiskResult | null => {
+      this.#direct.took(performance.now() - begunMs);
+      return checkDurableWrite(write, open, written);
+    };
+    if (isDirect) {
+      const result = judge(writeNow(open.durableFd, write));
+      if (result === DONE) this.#completeBoth(write, sync);
+      else this.#setTail([file], this.#finishBoth(write, sync, result));
+      return;
     }
-    open.dirty = false;
-    open.isDurable = true;
-    return DONE;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#setTail([file], promise);
+    open.users++;
+    writev(open.durableFd, joinedIfSmall(parts), position, (error, written) => {
+      const result = judge(error ?? written);
+      // Frees the file first, so that the turn for these results finds it idle.
+      resolve(result === DONE ? undefined : this.#finishBoth(write, sync, result));
+      if (result === DONE) this.#completeBoth(write, sync);
+      void this.#files.release(open);
+    });
+  };
+
+  #completeBoth(write: Write, sync: Sync): void {
+    this.#complete(write, DONE);
+    this.#complete(sync, DONE);
   }
 
   /** Performs an operation after all earlier ones on its files. */
@@ -234,6 +248,11 @@ export class FileDisk implements Disk {
       operation.kind === "read-at"
         ? this.#runReads(operation, before[0])
         : this.#run(operation, before, waiting);
+    this.#setTail(queues, run);
+  }
+
+  /** Makes later operations in these queues wait for `run`. */
+  #setTail(queues: readonly string[], run: Promise<void>): void {
     for (const queue of queues) this.#tails.set(queue, run);
     void run.then(() => {
       for (const queue of queues) {
@@ -316,12 +335,17 @@ export class FileDisk implements Disk {
     this.#complete(operation, await this.#performed(operation));
   }
 
-  /**
-   * Reports both after both are done. If the write fails, the sync is performed separately, through
-   * the other descriptor, which gets the same errors from the system.
-   */
   async #runBoth(write: Write, sync: Sync): Promise<void> {
     const durable = await this.#attempted(write, () => this.#maybeWriteDurably(write));
+    return this.#finishBoth(write, sync, durable);
+  }
+
+  /**
+   * Reports both after both are done. `durable` is the result of the durable write, or null if it must
+   * be repeated as a plain one. If it has failed, the sync is performed separately, through the other
+   * descriptor, which gets the same errors from the system.
+   */
+  async #finishBoth(write: Write, sync: Sync, durable: DiskResult | null): Promise<void> {
     const written = durable ?? (await this.#performed(write));
     const synced = durable?.kind === "done" ? DONE : await this.#performed(sync);
     this.#complete(write, written);
@@ -504,6 +528,33 @@ export class FileDisk implements Disk {
   #path(file: string): string {
     return join(this.#directory, file);
   }
+}
+
+/** Waits for the disk. Returns the number of bytes that were written, or the system's error. */
+function writeNow(fd: number, { parts, position }: Write): number | Error {
+  try {
+    return writevSync(fd, parts, position);
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+/** Marks the file as durable if the write has succeeded. Null if the write must be repeated. */
+function checkDurableWrite(
+  write: Write,
+  open: OpenFile,
+  written: number | Error,
+): DiskResult | null {
+  try {
+    if (typeof written !== "number") throw written;
+    if (written < write.parts.reduce((sum, { length }) => sum + length, 0)) return null;
+    checkNamed(write.file, open);
+  } catch (error) {
+    return isShortage(error) ? null : failed(write, error);
+  }
+  open.dirty = false;
+  open.isDurable = true;
+  return DONE;
 }
 
 function rangesOf({ position, length, more = [] }: DiskRead): FileRange[] {

@@ -47,6 +47,7 @@ export class OpenFiles {
   readonly #filesMax: number;
   /** Least recently used first. */
   readonly #files = new Map<string, OpenFile>();
+  #newest: OpenFile | null = null;
 
   constructor(pathOf: (file: string) => string, filesMax: number) {
     this.#pathOf = pathOf;
@@ -59,7 +60,7 @@ export class OpenFiles {
 
   /** Creates an empty file and keeps it open; rejects with EEXIST if it exists. */
   async create(file: string): Promise<void> {
-    await this.#release(await this.#opened(file, "wx+"));
+    await this.release(await this.#opened(file, "wx+"));
   }
 
   /**
@@ -70,7 +71,7 @@ export class OpenFiles {
     try {
       return await use(open);
     } finally {
-      await this.#release(open);
+      await this.release(open);
     }
   }
 
@@ -78,8 +79,10 @@ export class OpenFiles {
   maybeOpen(file: string): OpenFile | null {
     const known = this.#files.get(file);
     if (known === undefined) return null;
+    // PERF: most calls are for the file of the last call, which has its place already.
+    if (known === this.#newest) return known;
     this.#files.delete(file);
-    this.#files.set(file, known);
+    this.#add(file, known);
     return known;
   }
 
@@ -103,7 +106,7 @@ export class OpenFiles {
     const moved = this.#files.get(from);
     if (moved === undefined) return;
     this.#files.delete(from);
-    this.#files.set(to, moved);
+    this.#add(to, moved);
   }
 
   /** Errors on closing are ignored: the next sync of the file reports the same lost writes. */
@@ -127,9 +130,15 @@ export class OpenFiles {
     for (const file of [...this.#files.keys()]) await this.forget(file);
   }
 
-  async #release(open: OpenFile): Promise<void> {
+  /** Ends one use of the descriptor. The promise stands for closing surplus files, if there are any. */
+  release(open: OpenFile): Promise<void> | undefined {
     open.users--;
-    await this.#closeSurplus();
+    return this.#files.size > this.#filesMax ? this.#closeSurplus() : undefined;
+  }
+
+  #add(file: string, open: OpenFile): void {
+    this.#files.set(file, open);
+    this.#newest = open;
   }
 
   /** The caller must release the file, as after #opened. */
@@ -144,7 +153,7 @@ export class OpenFiles {
     const isDurable = flags === "wx+";
     const isNamed = fstatSync(fd).nlink > 0;
     const open: OpenFile = { fd, users: 1, dirty: false, isDurable, isNamed, durableFd: null };
-    this.#files.set(file, open);
+    this.#add(file, open);
     await this.#closeSurplus();
     return open;
   }

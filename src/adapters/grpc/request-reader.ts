@@ -95,7 +95,7 @@ export class RequestReader implements ArrivingCall {
     });
     // PERF: other calls never pause their stream.
     if (!this.#isStream && !this.mayBeCompressed) return;
-    afterEachChunk(stream, () => this.#isWaiting && this.#parts.arrivals.update(this));
+    afterEachChunk(stream, () => this.#isWaiting() && this.#parts.arrivals.update(this));
     // Destroys a stream that its client has reset, because Node.js would not close a paused one.
     // That must wait for the next turn: Node.js emits "aborted" in the middle of closing the stream,
     // and loops forever if the stream is gone before its unsent data was dropped.
@@ -134,7 +134,7 @@ export class RequestReader implements ArrivingCall {
     this.#call.stream.resume();
   }
 
-  get #isWaiting(): boolean {
+  #isWaiting(): boolean {
     return this.#isPaused || this.#isDecompressing;
   }
 
@@ -146,7 +146,7 @@ export class RequestReader implements ArrivingCall {
   readonly #readAll = (): void => {
     const decoder = this.#decoder;
     // A stream that the client resets emits "end", too. The call is over then.
-    while (!this.#isWaiting && !this.#call.isOver) {
+    while (!this.#isWaiting() && !this.#call.isOver) {
       if (this.#isStream && this.#request !== null) {
         this.#passOn(this.#request);
         continue;

@@ -4,6 +4,7 @@
 import { EventEmitter } from "node:events";
 import { constants } from "node:http2";
 import type { Caller } from "../../api/service/caller.ts";
+import { writeParts } from "../small-parts.ts";
 import { STREAM_REFUSED, TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, partsOf } from "./framed-messages.ts";
 import {
@@ -28,7 +29,7 @@ export class StreamingCall extends ServedCall implements WritableCall, DuplexCal
   readonly #events = new EventEmitter();
   #isRunning = false;
   /** The responses of this tick. */
-  #responses: (Buffer | FramedMessages)[] = [];
+  readonly #responses: (Buffer | FramedMessages)[] = [];
   readonly #whenSent: (() => void)[] = [];
   /** Taken from the method, and not yet by the socket. */
   #unsentBytes = 0;
@@ -134,21 +135,16 @@ export class StreamingCall extends ServedCall implements WritableCall, DuplexCal
 
   readonly #flush = (): void => {
     if (this.#responses.length === 0) return;
-    const responses = this.#responses;
-    this.#responses = [];
+    const responses = this.#responses.splice(0);
     if (this.isOver) return;
     this.sendHeaders();
     const whenSent = this.#whenSent.splice(0);
     const parts = partsOf(responses);
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    const last = parts.pop() as Buffer;
-    this.stream.cork();
-    for (const part of parts) this.stream.write(part);
-    this.stream.write(last, () => {
+    writeParts(this.stream, parts, () => {
       for (const sent of whenSent) sent();
       this.#sent(bytes);
     });
-    this.stream.uncork();
   };
 
   #sent(bytes: number): void {

@@ -46,7 +46,7 @@ export class LinkDecoder {
 
   /** Copies bytes that were read elsewhere. */
   push(chunk: Uint8Array, end = chunk.length): void {
-    for (let at = 0; at < end && !this.#isOversized;) {
+    for (let at = 0; at < end && !this.#isOversized();) {
       if (this.#lengthBytes < LENGTH_BYTES) {
         this.#length = this.#length * 256 + (chunk[at++] as number);
         if (++this.#lengthBytes === LENGTH_BYTES) this.#grew(0);
@@ -64,10 +64,10 @@ export class LinkDecoder {
   next(): FrozenBytes | Oversized | null {
     const frame = this.#frames.shift();
     if (frame !== undefined) return frame;
-    return this.#isOversized ? { kind: "oversized", length: this.#length } : null;
+    return this.#isOversized() ? { kind: "oversized", length: this.#length } : null;
   }
 
-  get #isOversized(): boolean {
+  #isOversized(): boolean {
     return this.#lengthBytes === LENGTH_BYTES && this.#length > this.#frameBytesMax;
   }
 

@@ -9,7 +9,7 @@ import type { Socket } from "node:net";
 
 import { assert } from "../../core/base/assert.ts";
 import type { FrozenBytes } from "../../core/base/encoding/bytes.ts";
-import { joinedIfSmall } from "../small-parts.ts";
+import { joinedIfSmall, writeParts } from "../small-parts.ts";
 import { LENGTH_BYTES, LinkDecoder } from "./link-decoder.ts";
 import { readInto } from "./socket-reads.ts";
 
@@ -158,28 +158,24 @@ export class PeerLink {
 
   /** Everything that one turn sends leaves in one system call. */
   #gather(bytes: Uint8Array): void {
-    if (this.#gatheredBytes === 0) process.nextTick(() => this.#flush());
+    if (this.#gatheredBytes === 0) process.nextTick(this.#flush);
     this.#gathered.push(bytes);
     this.#gatheredBytes += bytes.length;
   }
 
-  #flush(bytesMax = SLICE_BYTES): void {
+  readonly #flush = (bytesMax = SLICE_BYTES): void => {
     const socket = this.#socket;
     if (this.#gatheredBytes === 0 || socket.destroyed) return;
     const parts = joinedIfSmall(this.#take(bytesMax));
     // Heartbeats get their turn between two slices.
     const then = this.#gatheredBytes === 0 ? undefined : () => setImmediate(() => this.#flush());
-    socket.cork();
-    for (const [nth, part] of parts.entries())
-      socket.write(part, nth === parts.length - 1 ? then : undefined);
-    socket.uncork();
-  }
+    writeParts(socket, parts, then);
+  };
 
   #take(bytesMax: number): Uint8Array[] {
-    const parts = this.#gathered;
+    const parts = this.#gathered.splice(0);
     let left = Math.min(bytesMax, this.#gatheredBytes);
     this.#gatheredBytes -= left;
-    this.#gathered = [];
     if (this.#gatheredBytes === 0) return parts;
     const last = parts.findIndex(({ length }) => {
       left -= length;

@@ -218,7 +218,10 @@ describe("a file disk", () => {
     await direct.close();
   });
 
-  describe("a synchronous write", () => {
+  describe.each([
+    ["on this thread", 0],
+    ["in the thread pool", Infinity],
+  ])("a write with its sync %s", (_, directAfter) => {
     let direct: FileDisk;
     let results: Map<number, string>;
     const submit = (opId: number, operation: object) =>
@@ -234,7 +237,7 @@ describe("a file disk", () => {
 
     beforeEach(async () => {
       results = new Map();
-      direct = new FileDisk({ directory, index: new FileIndex(), directAfter: 0 });
+      direct = new FileDisk({ directory, index: new FileIndex(), directAfter });
       direct.attach({ diskDone: (opId, { kind }) => void results.set(opId, kind) });
       submit(1, { kind: "create" });
       writeAndSync(2);
@@ -253,6 +256,18 @@ describe("a file disk", () => {
       submit(6, { kind: "unlink" });
       expect(await untilDone(6)).toEqual(["4 done", "5 done", "6 done"]);
     });
+
+    test.each([false, true])(
+      "comes before an operation of a later tick; removed: %s",
+      async (isRemoved) => {
+        if (isRemoved) rmSync(join(directory, "a"));
+        writeAndSync(4);
+        await new Promise((resolve) => process.nextTick(process.nextTick, resolve));
+        submit(6, { kind: "read-at", position: START, length: 1 });
+        const kind = isRemoved ? "failed" : "done";
+        expect(await untilDone(6)).toEqual([`4 ${kind}`, `5 ${kind}`, "6 read"]);
+      },
+    );
 
     test("is made before the disk closes", async () => {
       writeAndSync(4);
