@@ -1,5 +1,5 @@
-// Collects garbage before it fills a small node's memory. V8 lets freed buffers pile up to 64 MiB and
-// more, whatever the process may use, and the C library keeps most of such a peak.
+// Collects an agent's garbage earlier than V8 would. V8 lets freed buffers pile up to 64 MiB and more,
+// whatever the process may use, and then collects its whole heap. The C library keeps most of such a peak.
 
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -11,6 +11,10 @@ const POLL_MS = 20;
 const USED_SHARE_MAX = 0.4;
 /** If more than that is alive, this share may become garbage between two full collections. */
 const GARBAGE_SHARE_MIN = 1 / 24;
+
+const YOUNG_POLL_MS = 10;
+/** A minor collection follows when the buffers have grown by this much. */
+const YOUNG_BUFFER_BYTES = 16 * 1024 * 1024;
 
 export interface Heap {
   usage(): { readonly heapBytes: number; readonly bufferBytes: number };
@@ -49,6 +53,31 @@ export class GarbageLimit {
       usedBytes > USED_SHARE_MAX * this.#memoryBytes &&
       usedBytes > this.#liveBytes + GARBAGE_SHARE_MIN * this.#memoryBytes
     );
+  }
+}
+
+/**
+ * For a node with much memory. Most buffers are garbage once their request has its response. A minor
+ * collection frees those in a millisecond, and spares the full one that they would cause.
+ */
+export class YoungBuffers {
+  readonly #heap: Heap;
+  /** The least that buffers took since the last minor collection. */
+  #leastBytes = Infinity;
+  #dueMs = 0;
+
+  constructor(heap: Heap) {
+    this.#heap = heap;
+  }
+
+  poll(nowMs: number): void {
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + YOUNG_POLL_MS;
+    const { bufferBytes } = this.#heap.usage();
+    this.#leastBytes = Math.min(this.#leastBytes, bufferBytes);
+    if (bufferBytes <= this.#leastBytes + YOUNG_BUFFER_BYTES) return;
+    this.#heap.collect("minor");
+    this.#leastBytes = this.#heap.usage().bufferBytes;
   }
 }
 

@@ -1,7 +1,7 @@
-// When a small node collects its garbage.
+// When an agent collects its garbage.
 
 import { expect, test } from "vitest";
-import { GarbageLimit, type Heap, ownHeap } from "../../src/agent/garbage-limit.ts";
+import { GarbageLimit, type Heap, ownHeap, YoungBuffers } from "../../src/agent/garbage-limit.ts";
 
 const MIB = 2 ** 20;
 
@@ -48,4 +48,28 @@ test("a collection of the real heap frees buffers at once", () => {
   buffers.pop();
   heap.collect("major");
   expect(before - heap.usage().bufferBytes).toBeGreaterThan(39 * MIB);
+});
+
+test("a large node collects young buffers after 16 MiB, however many stay alive", () => {
+  const bytes = { live: 0, young: 0 };
+  let collections = 0;
+  const buffers = new YoungBuffers({
+    usage: () => ({ heapBytes: 0, bufferBytes: bytes.live + bytes.young }),
+    collect(type) {
+      expect(type).toBe("minor");
+      collections++;
+      bytes.young = 0;
+    },
+  });
+  let nowMs = 0;
+  const after = (kind: "live" | "young", mib: number, ms = 10) => {
+    bytes[kind] += mib * MIB;
+    nowMs += ms;
+    buffers.poll(nowMs);
+    return collections;
+  };
+  expect([after("live", 100), after("young", 16), after("young", 1)]).toEqual([0, 0, 1]);
+  expect([after("young", 20, 1), after("young", 0)]).toEqual([1, 2]);
+  // Buffers that survive cause one collection, and not one at each poll.
+  expect([after("live", 50), after("live", 0), after("young", 10)]).toEqual([3, 3, 3]);
 });

@@ -38,11 +38,8 @@ function complaintOf(flags: Record<string, unknown>): string {
 describe("limits", () => {
   test("let a batch decompress only to what fits into the memory", () => {
     const unpackedWith = (flags: Record<string, unknown>) => {
-      const node = { status: () => ({ featureLevel: 4 }) as never, largestLimit: () => 0 };
-      const limits = new MessageLimits(serviceBoundsOf(load(flags)), node, {
-        now: () => 0 as never,
-      });
-      limits.refresh();
+      const node = { settings: () => null, largestLimit: () => 0 };
+      const limits = new MessageLimits(serviceBoundsOf(load(flags)), node);
       return Math.floor(limits.unpackedBytesMax / 2 ** 20);
     };
     expect(unpackedWith({})).toBe(100);

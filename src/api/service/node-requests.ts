@@ -4,6 +4,7 @@
 
 import { type Fault, isFault } from "../../core/base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../../core/base/ids.ts";
+import type { SettingChanges } from "../../core/entries/cluster-settings.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import type { Control, Draft, Entry } from "../../core/entries/entry.ts";
 import type { TopicPlace, TopicSettings } from "../../core/entries/topics.ts";
@@ -131,6 +132,11 @@ export class NodeRequests {
   /** Much cheaper than `status`. Null unless the node takes part in Raft. */
   raft(): Pick<NodeStatus, "role" | "term"> | null {
     return this.#host?.raft() ?? null;
+  }
+
+  /** The committed settings of the cluster. Null until there is a node. */
+  settings(): SettingChanges | null {
+    return this.#host?.settings?.() ?? null;
   }
 
   offload(): OffloadStatus | null {

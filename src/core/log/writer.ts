@@ -15,8 +15,9 @@
 // behind entries could keep the cluster from electing the leader that frees space.
 
 import { assert, assertOnlyLive } from "../base/assert.ts";
-import { zeros } from "../base/encoding/bytes.ts";
+import { EMPTY_BYTES, zeros } from "../base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type Position, type WriteId } from "../base/ids.ts";
+import type { Writable } from "../base/writable.ts";
 import { freesSpace } from "../entries/control.ts";
 import {
   type Entry,
@@ -62,6 +63,8 @@ const LARGE_GROUP_BYTES = 64 * 1024;
 
 /** Padding, by the number of bytes that are missing to the next multiple of FRAME_ALIGNMENT. */
 const PADDINGS = Array.from({ length: FRAME_ALIGNMENT }, (_, bytes) => new Uint8Array(bytes));
+
+const NO_OPERATIONS: readonly FlowOperation[] = [];
 
 interface WriterParts extends Sees<"bounds" | "segments" | "hardState" | "space"> {
   readonly headroom: Pick<Headroom, "noteWritten">;
@@ -151,8 +154,16 @@ export class LogWriter {
     const { writeId, hardState, founding = null, featureLevel = 0, truncateFrom, entries } = write;
     const install = write.install?.at ?? null;
     for (const { frame } of entries) this.#backlogBytes += frame.length;
-    const first = { hardState, founding, featureLevel, install, truncateFrom };
-    this.#queue.push({ writeId, ...first, entries, taken: 0 });
+    this.#queue.push({
+      writeId,
+      hardState,
+      founding,
+      featureLevel,
+      install,
+      truncateFrom,
+      entries,
+      taken: 0,
+    });
     if (hardState !== null) this.#newest = { hardState, writeId };
     // Entries that wait for room may use the reserve now.
     if (entries.some(freesSpace)) this.#parts.space.retry(false);
@@ -443,8 +454,9 @@ export class LogWriter {
   #gather(): Group {
     const segment = this.#parts.segments.active;
     const start = segment.end;
-    const frames: Uint8Array[] = [];
-    const done: PendingWrite[] = [];
+    // The marker takes the first place once the number of entries is known.
+    const parts: Uint8Array[] = [EMPTY_BYTES];
+    let doneCount = 0;
     const takenBefore = this.#queue[0]?.taken ?? 0;
     const first = (segment.lastIndex + 1) as LogIndex;
     let bytes = 0;
@@ -452,10 +464,10 @@ export class LogWriter {
     let at = start + FRAME_HEADER_BYTES;
     let last: Entry | null = null;
     let count = 0;
-    let completes: WriteId | null = null;
     let isHeldBack = false;
     const upTo = this.#parts.space.lacksReserve ? this.#urgentIndex() : null;
-    gathering: for (let write = this.#queue[0]; write !== undefined; write = this.#queue[0]) {
+    gathering: for (; doneCount < this.#queue.length; doneCount++) {
+      const write = this.#queue[doneCount] as PendingWrite;
       if (!isReady(write)) break;
       for (; write.taken < write.entries.length; write.taken++) {
         const entry = write.entries[write.taken] as Entry;
@@ -464,20 +476,18 @@ export class LogWriter {
         if (isHeldBack) break gathering;
         if (!this.#fits(segment, entry, at - start + length, last === null)) break gathering;
         segment.append(entry, at as Position);
-        frames.push(entry.frame);
+        parts.push(entry.frame);
         bytes += entry.frame.length;
         if (upTo !== null) bytesInReserve += recordBytesOf(entry);
-        if (length > entry.frame.length) frames.push(paddingOf(length - entry.frame.length));
+        if (length > entry.frame.length) parts.push(paddingOf(length - entry.frame.length));
         at += length;
         last = entry;
         count++;
       }
-      completes = write.writeId;
-      done.push(write);
-      this.#queue.shift();
     }
+    const done = this.#queue.splice(0, doneCount);
     const end = at as Position;
-    const group = {
+    const group: Writable<Group> = {
       segment,
       first,
       start,
@@ -486,19 +496,21 @@ export class LogWriter {
       bytesInReserve,
       done,
       takenBefore,
-      completes,
+      operations: NO_OPERATIONS,
+      point: last === null ? this.#bounds.written : pointAfter(last),
+      completes: done.at(-1)?.writeId ?? null,
       isHeldBack,
     };
-    if (last === null) return Object.assign(group, { operations: [], point: this.#bounds.written });
-    const marker = this.#marker(segment, start, count);
+    if (last === null) return group;
+    parts[0] = this.#marker(segment, start, count);
     segment.end = end;
     segment.storeFileBytes = Math.max(segment.storeFileBytes, end);
     const file = segment.store;
-    const operations: FlowOperation[] = [
-      { kind: "write-at", file, position: start, parts: [marker, ...frames] },
+    group.operations = [
+      { kind: "write-at", file, position: start, parts },
       { kind: "sync", file },
     ];
-    return Object.assign(group, { operations, point: pointAfter(last) });
+    return group;
   }
 
   #fits(segment: Segment, entry: Entry, groupBytes: number, isFirst: boolean): boolean {

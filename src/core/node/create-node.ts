@@ -5,13 +5,14 @@ import { assertAtMost } from "../base/assert.ts";
 import type { DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
-import { type LinkId, NEVER, type OpId } from "../base/ids.ts";
+import { type Instant, type LinkId, NEVER, type OpId } from "../base/ids.ts";
+import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { TopicPlace } from "../entries/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
 import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
 import type { ClockInbox } from "../ports/clock.ts";
 import type { DiskInbox } from "../ports/disk.ts";
-import type { NetworkInbox } from "../ports/network.ts";
+import type { Network, NetworkInbox } from "../ports/network.ts";
 import type { StoreInbox, StoreResult } from "../ports/object-store.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { AccessViews } from "../state/access.ts";
@@ -45,20 +46,20 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
   readonly #ports: NodePorts;
   readonly #node: Node;
   readonly #mailbox: Mailbox;
-  readonly #watchers: (() => void)[] = [];
+  readonly #watchers: ((now: Instant) => void)[] = [];
   /** Odd: the node numbers links that it dials with even numbers. */
   #nextAccepted = 1;
   #running = true;
   /** Wall time minus monotonic time, ms, as the node was last notified. */
   #wallOffset = Number.NEGATIVE_INFINITY;
-  /** Null until it is asked for after a turn: it changes only in turns. */
   #limits: { readonly usage: readonly LimitUsage[]; readonly until: number } = {
     usage: [],
     until: 0,
   };
+  /** Null until it is asked for after a turn: it changes only in turns. */
   #status: NodeStatus | null = null;
   /** Disk operations whose results are in the mailbox, in order. */
-  #undelivered: OpId[] = [];
+  readonly #undelivered: OpId[] = [];
 
   constructor(options: NodeOptions, ports: NodePorts) {
     this.#options = options;
@@ -113,7 +114,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     return this.#node.progress();
   }
 
-  watch(listener: () => void): void {
+  watch(listener: (now: Instant) => void): void {
     this.#watchers.push(listener);
   }
 
@@ -131,6 +132,14 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
 
   producer(id: number, place: TopicPlace): ProducerState | undefined {
     return this.#node.producer(id, place);
+  }
+
+  settings(): SettingChanges {
+    return this.#node.settings();
+  }
+
+  isOnlyVoter(): boolean {
+    return this.#node.isOnlyVoter();
   }
 
   access(): AccessViews {
@@ -181,7 +190,6 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
   }
 
   checkBounds(surroundings: Surroundings): void {
-    this.#mailbox.checkBounds();
     assertAtMost("undelivered results", this.#undelivered, this.#mailbox.sizes().disk);
     this.#node.checkBounds(surroundings);
   }
@@ -259,8 +267,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     if (!this.#running) return;
     this.#status = null;
     const events = this.#mailbox.take(this.#options.turnEventsMax);
-    if (this.#undelivered.length > 0)
-      this.#undelivered = this.#undelivered.slice(countDiskResults(events));
+    if (this.#undelivered.length > 0) this.#undelivered.splice(0, countDiskResults(events));
     const now = this.#ports.clock.now();
     const mayPass = isAllRead && !this.#mailbox.peersWait;
     if (!mayPass && this.#node.deadline <= now) events.push({ kind: "beat" });
@@ -283,7 +290,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     }
     if (output !== null) this.#perform(output);
     if (!this.#running) return;
-    for (const watcher of this.#watchers) watcher();
+    for (const watcher of this.#watchers) watcher(now);
     if (this.#mailbox.size > 0) {
       this.#ports.clock.wakeSoon();
       return;
@@ -300,19 +307,22 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
         if (store === undefined) this.storeDone(request.storeId, NO_STORE);
         else store.submit(request);
       }
-    for (const { link, peer, address, lane } of output.dials) {
-      network.dial(link, peer, address, lane);
-    }
-    // A message that finds no room is lost: Raft sends again what is not answered.
-    for (const { link, parts } of output.sends) network.send(link, parts);
-    for (const { link, why } of output.closes) network.close(link, why);
+    if (output.dials.length + output.sends.length + output.closes.length > 0)
+      performOnLinks(network, output);
     for (const answer of output.answers) clients.answer(answer);
-    for (const notice of output.notices) telemetry.notice(notice);
+    if (output.notices.length > 0) for (const notice of output.notices) telemetry.notice(notice);
     if (output.stopped !== null) {
       this.#running = false;
       stopped(output.stopped);
     }
   }
+}
+
+function performOnLinks(network: Network, { dials, sends, closes }: NodeOutput): void {
+  for (const { link, peer, address, lane } of dials) network.dial(link, peer, address, lane);
+  // A message that does not fit into its link's queue is lost. Raft sends again what is not answered.
+  for (const { link, parts } of sends) network.send(link, parts);
+  for (const { link, why } of closes) network.close(link, why);
 }
 
 /** The number of disk results at the start of these events. */

@@ -1,6 +1,7 @@
 // Collects the output of one turn.
 
 import type { DiskOperation } from "../base/disk.ts";
+import { takeAll } from "../base/machine.ts";
 import type { Notice } from "../base/notice.ts";
 import type { Answer } from "../ports/client-requests.ts";
 import type { StoreRequest } from "../ports/object-store.ts";
@@ -10,19 +11,20 @@ import type { Dial, LinkClose, LinkSend, LinksOutput, NodeOutput, Stopped } from
 export type AnswerOutput = Pick<OutputDraft, "answer">;
 
 export class OutputDraft {
-  #operations: DiskOperation[] = [];
-  #storeRequests: StoreRequest[] = [];
-  #dials: Dial[] = [];
-  #sends: LinkSend[] = [];
-  #closes: LinkClose[] = [];
-  #answers: Answer[] = [];
-  #notices: Notice[] = [];
+  readonly #operations: DiskOperation[] = [];
+  readonly #storeRequests: StoreRequest[] = [];
+  readonly #dials: Dial[] = [];
+  readonly #sends: LinkSend[] = [];
+  readonly #closes: LinkClose[] = [];
+  readonly #answers: Answer[] = [];
+  readonly #notices: Notice[] = [];
   #stopped: Stopped | null = null;
   #empty = true;
 
   operations(operations: readonly DiskOperation[]): void {
+    if (operations.length === 0) return;
     for (const operation of operations) this.#operations.push(operation);
-    if (operations.length > 0) this.#empty = false;
+    this.#empty = false;
   }
 
   store(request: StoreRequest): void {
@@ -62,20 +64,14 @@ export class OutputDraft {
   take(): NodeOutput | null {
     if (this.#empty) return null;
     const output: NodeOutput = {
-      operations: this.#operations,
-      dials: this.#dials,
-      sends: this.#sends,
-      closes: this.#closes,
-      answers: this.#answers,
-      notices: this.#notices,
+      operations: takeAll(this.#operations),
+      dials: takeAll(this.#dials),
+      sends: takeAll(this.#sends),
+      closes: takeAll(this.#closes),
+      answers: takeAll(this.#answers),
+      notices: takeAll(this.#notices),
       stopped: this.#stopped,
     };
-    this.#operations = [];
-    this.#dials = [];
-    this.#sends = [];
-    this.#closes = [];
-    this.#answers = [];
-    this.#notices = [];
     this.#stopped = null;
     this.#empty = true;
     if (this.#storeRequests.length === 0) return output;

@@ -5,6 +5,7 @@ import type { Fault } from "../base/faults.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import type { Condition } from "../base/problems.ts";
+import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { TopicPlace } from "../entries/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
 import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";
@@ -72,14 +73,18 @@ export interface NodeHost {
   stop(): void;
   status(): NodeStatus;
   progress(): NodeProgress;
-  /** Calls `listener` after each turn from now on. */
-  watch(listener: () => void): void;
+  /** Calls `listener` after each turn from now on, with the time at which the turn began. */
+  watch(listener: (now: Instant) => void): void;
   /** A partition as far as this node knows it to be committed. */
   partition(place: TopicPlace): FoundPartition | Fault;
   /** The last batches of a producer in a partition, committed or not. */
   producer?(id: number, place: TopicPlace): ProducerState | undefined;
   /** The highest limit on a message that a topic has of its own. It looks at every topic. */
   largestLimit?(): number;
+  /** The committed settings of the cluster. The same object until they change. */
+  settings?(): SettingChanges;
+  /** Whether this node is the only voter, so that no other could take over from it. */
+  isOnlyVoter?(): boolean;
   /** The users and rules in the log. A snapshot replaces the object. */
   access?(): AccessViews;
   /** Null until the log is open. The same object until it changes. */

@@ -4,6 +4,7 @@
 
 import { assert, assertAtMost } from "../base/assert.ts";
 import { type Instant, type LogIndex, NEVER, type WriteId } from "../base/ids.ts";
+import { takeAll } from "../base/machine.ts";
 import type { Entry, HardState, LogWrite, Snapshot } from "../entries/entry.ts";
 
 const NO_WRITE = 0 as WriteId;
@@ -138,7 +139,7 @@ export class Journal {
 
   /** Everything since the last write, as one write; null if there is nothing. */
   takeWrite(takenAt: Instant): LogWrite | null {
-    const entries = this.#entries;
+    const entries = takeAll(this.#entries);
     const truncateFrom = this.#truncateFrom;
     const hardState = this.#hardStateIsTaken ? null : this.#hardState;
     const install = this.#install;
@@ -151,7 +152,6 @@ export class Journal {
     this.#hardStateIsTaken = true;
     this.#truncateFrom = null;
     this.#install = null;
-    this.#entries = [];
     if (install === null) return { writeId, hardState, truncateFrom, entries };
     return { writeId, hardState, install, truncateFrom, entries };
   }
@@ -159,12 +159,13 @@ export class Journal {
   /** All writes up to `writeId` are durable. */
   persisted(writeId: WriteId): void {
     assert(writeId <= this.#lastTaken, "only a write that was taken can be durable", writeId);
-    while (this.#pending.length > 0) {
-      const write = this.#pending[0] as PendingWrite;
+    let count = 0;
+    for (; count < this.#pending.length; count++) {
+      const write = this.#pending[count] as PendingWrite;
       if (write.writeId > writeId) break;
-      this.#pending.shift();
       if (write.lastIndex > this.#durableIndex) this.#durableIndex = write.lastIndex;
     }
+    this.#pending.splice(0, count);
     this.hardStatePersisted(writeId);
   }
 

@@ -3,6 +3,7 @@
 
 import { assertAtMost } from "../base/assert.ts";
 import type { MemberId, WriteId } from "../base/ids.ts";
+import { takeAll } from "../base/machine.ts";
 import type { RaftMessage, ReadVerdict, Send, TransferVerdict, Verdict } from "./protocol.ts";
 
 interface HeldMessage {
@@ -19,13 +20,11 @@ export interface Outgoing {
   readonly transfers: readonly TransferVerdict[];
 }
 
-const NOTHING: readonly never[] = [];
-
 export class Outbox {
-  #sends: Send[] = [];
-  #verdicts: Verdict[] = [];
-  #reads: ReadVerdict[] = [];
-  #transfers: TransferVerdict[] = [];
+  readonly #sends: Send[] = [];
+  readonly #verdicts: Verdict[] = [];
+  readonly #reads: ReadVerdict[] = [];
+  readonly #transfers: TransferVerdict[] = [];
   /** At most one of each kind per peer: a newer message replaces the older one. */
   #held: HeldMessage[] = [];
 
@@ -83,21 +82,13 @@ export class Outbox {
     return this.#sends.length + answers === 0;
   }
 
-  /** Removes and returns everything that may leave. PERF: does not allocate for empty lists. */
+  /** Removes and returns everything that may leave. */
   take(): Outgoing {
-    const sends = this.#sends;
-    const verdicts = this.#verdicts;
-    const reads = this.#reads;
-    if (sends.length > 0) this.#sends = [];
-    if (verdicts.length > 0) this.#verdicts = [];
-    if (reads.length > 0) this.#reads = [];
-    const transfers = this.#transfers;
-    if (transfers.length > 0) this.#transfers = [];
     return {
-      sends: sends.length > 0 ? sends : NOTHING,
-      verdicts: verdicts.length > 0 ? verdicts : NOTHING,
-      reads: reads.length > 0 ? reads : NOTHING,
-      transfers: transfers.length > 0 ? transfers : NOTHING,
+      sends: takeAll(this.#sends),
+      verdicts: takeAll(this.#verdicts),
+      reads: takeAll(this.#reads),
+      transfers: takeAll(this.#transfers),
     };
   }
 

@@ -18,22 +18,27 @@ export function majorityOf(voters: number): number {
  * The largest value that a majority has reached; 0 without voters. Of match indexes that is the
  * index that can be committed; of rounds, the last confirmed one; of contact times, the last
  * contact with a majority.
- *
- * Sorts `values` in place. PERF: it is called several times per step with few values, for which an
- * insertion sort without a callback is fastest.
  */
-function majorityValue(values: number[]): number {
-  for (let at = 1; at < values.length; at++) {
-    const value = values[at] as number;
+function majorityValue(
+  voters: readonly MemberId[],
+  reachedBy: (voter: MemberId) => number,
+): number {
+  // PERF: this runs several times in each step with few values. An insertion sort into memory that
+  // is used again is fastest for that.
+  for (let at = 0; at < voters.length; at++) {
+    const value = reachedBy(voters[at] as MemberId);
     let place = at;
-    for (; place > 0 && (values[place - 1] as number) < value; place--) {
-      values[place] = values[place - 1] as number;
+    for (; place > 0 && (sorted[place - 1] as number) < value; place--) {
+      sorted[place] = sorted[place - 1] as number;
     }
-    values[place] = value;
+    sorted[place] = value;
   }
   // At least m voters have reached the m-th largest value.
-  return values.length === 0 ? 0 : (values[majorityOf(values.length) - 1] as number);
+  return voters.length === 0 ? 0 : (sorted[majorityOf(voters.length) - 1] as number);
 }
+
+/** The values of the last `majorityValue`, descending. */
+const sorted: number[] = [];
 
 /**
  * The largest value that a majority has reached; in a joint configuration, a majority of each half.
@@ -42,16 +47,9 @@ export function reachedByQuorum(
   { voters, outgoing }: Electorates,
   reachedBy: (voter: MemberId) => number,
 ): number {
-  const reached = majorityValue(valuesOf(voters, reachedBy));
+  const reached = majorityValue(voters, reachedBy);
   if (outgoing.length === 0) return reached;
-  return Math.min(reached, majorityValue(valuesOf(outgoing, reachedBy)));
-}
-
-/** PERF: V8 optimizes the element type of a list that is filled here, but not of a mapped one. */
-function valuesOf(voters: readonly MemberId[], reachedBy: (voter: MemberId) => number): number[] {
-  const values: number[] = [];
-  for (const voter of voters) values.push(reachedBy(voter));
-  return values;
+  return Math.min(reached, majorityValue(outgoing, reachedBy));
 }
 
 export type ElectionOutcome = "won" | "lost" | "pending";

@@ -38,5 +38,5 @@ test("a long log does not make the list long", () => {
   }
   expect(times.durableAt(index(1000))).toBe(10_000);
   expect(times.durableAt(index(937))).toBe(9370);
-  expect(times.durableAt(index(936))).toBeNull();
+  expect(times.durableAt(index(872))).toBeNull();
 });

@@ -1,7 +1,7 @@
 // The one path of a batch of records from gRPC, REST or Kafka to the node. An interface checks the
 // client's rights and brings its format. The batch then passes these steps, in this order:
 //
-//   1. decode   The format checks it against the limits that this member has cached, and makes a draft.
+//   1. decode   The format checks it against the limits that this member knows, and makes a draft.
 //   2. refuse   Only a leader refuses, and first confirms with a quorum that its settings are current.
 //   3. propose  The node gets the draft (core/node/requests/appends/appends.ts).
 //   4. verify   If the node takes the draft for a retry, it is compared with the stored batch.
@@ -18,7 +18,6 @@ import { type RepeatCheck, verifyRepeat } from "./repeated-batches.ts";
 
 /** How an interface turns its `Batch` into a draft. It may refuse with faults of its own protocol. */
 export interface BatchFormat<Batch, Refusal extends { readonly code: string } = Fault> {
-  /** It is called again after a refusal if the cluster's settings have changed. */
   decode(batch: Batch, place: TopicPlace): DecodedBatch | Refusal;
   /** Whether other settings of the topic or the cluster could lift this refusal. */
   dependsOnSettings(refusal: Refusal): boolean;
@@ -69,8 +68,7 @@ export class AppendPath {
   ): void {
     // Single records that wait for the node's turn go first. Offsets then follow the order of arrival.
     this.#gathered.append();
-    let decoded = format.decode(batch, place);
-    if (isFault(decoded) && this.#limits.refresh()) decoded = format.decode(batch, place);
+    const decoded = format.decode(batch, place);
     if (isFault(decoded)) {
       this.#refuse(context, place, decoded, format.dependsOnSettings(decoded), respond);
       return;

@@ -69,11 +69,11 @@ export class AppendRequests {
     caller: Caller,
     requests: Iterable<AppendRpcRequest | Fault>,
   ): Promise<readonly (Appended | Fault)[] | Fault> {
-    const unpackedMax = this.#unpackedBytes + this.#options.batchBytesMax;
+    const unpackedMax = this.#unpackedBytes() + this.#options.batchBytesMax;
     const context = new RequestContext(null);
     const results = await this.#node.gather(requests, (request, respond) => {
       if (isFault(request)) return request;
-      if (this.#unpackedBytes > unpackedMax) return TOO_MUCH_TO_UNPACK;
+      if (this.#unpackedBytes() > unpackedMax) return TOO_MUCH_TO_UNPACK;
       const fault = this.#checkRights(caller, request);
       if (fault === null) this.appendAllowed(context, withEmptyValuesKept(request), respond);
       return fault;
@@ -101,22 +101,22 @@ export class AppendRequests {
   appendAllowed(context: RequestContext, request: ServiceAppend, respond: Respond): void {
     const place = this.#places.of(request);
     if (isFault(place)) respond(place);
-    else if (request.gzip !== null && this.#hasUnpackedTooMuch) respond(TOO_MUCH_TO_UNPACK);
+    else if (request.gzip !== null && this.#hasUnpackedTooMuch()) respond(TOO_MUCH_TO_UNPACK);
     else this.#path.append(context, this.#format, request, place, respond);
   }
 
   /** The node has had a turn, so further batches may be decompressed. */
   onTurn(): void {
-    this.#unpackedBefore = this.#unpackedBytes;
+    this.#unpackedBefore = this.#unpackedBytes();
   }
 
-  get #unpackedBytes(): number {
+  #unpackedBytes(): number {
     return this.#format.admission.unpackedBytes;
   }
 
-  get #hasUnpackedTooMuch(): boolean {
+  #hasUnpackedTooMuch(): boolean {
     const bytesMax = Math.min(TURN_UNPACKED_BYTES_MAX, this.#options.unpackedBytesMax ?? Infinity);
-    return this.#unpackedBytes - this.#unpackedBefore > bytesMax;
+    return this.#unpackedBytes() - this.#unpackedBefore > bytesMax;
   }
 
   #checkRights(caller: Caller, { topic, transactionId }: AppendRpcRequest): Fault | null {

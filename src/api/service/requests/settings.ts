@@ -9,17 +9,14 @@ import {
 } from "../../../core/entries/cluster-settings.ts";
 import type { SettingDescription } from "../../proto/generated/messages.ts";
 import { type Access, clusterNeed, DESCRIBE } from "../access.ts";
-import type { MessageLimits } from "../appends/message-limits.ts";
 import type { Caller } from "../caller.ts";
 import type { AppendConditions, Done, NodeRequests } from "../node-requests.ts";
 
 export class SettingRequests {
   readonly #node: NodeRequests;
   readonly #access: Access;
-  readonly #limits: MessageLimits;
 
-  constructor(node: NodeRequests, access: Access, limits: MessageLimits) {
-    this.#limits = limits;
+  constructor(node: NodeRequests, access: Access) {
     this.#node = node;
     this.#access = access;
   }
@@ -52,8 +49,6 @@ export class SettingRequests {
     const changes = parseSettings(given);
     if (typeof changes === "string") return { code: "malformed", what: changes };
     if (Object.keys(changes).length === 0) return { kind: "done" };
-    const done = await this.#node.change(caller, { kind: "settings", changes }, conditions);
-    this.#limits.refresh();
-    return done;
+    return this.#node.change(caller, { kind: "settings", changes }, conditions);
   }
 }

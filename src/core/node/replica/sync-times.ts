@@ -3,8 +3,8 @@
 import { assertAtMost } from "../../base/assert.ts";
 import type { Instant, LogIndex, WriteId } from "../../base/ids.ts";
 
-/** Older ones are forgotten, because no trace includes an append that took so long. */
-const SYNCS_MAX = 64;
+/** Older ones may be forgotten, because no trace includes an append that took so long. */
+const SYNCS_KEPT = 64;
 
 interface Sync {
   readonly lastIndex: LogIndex;
@@ -26,13 +26,14 @@ export class SyncTimes {
 
   /** This write and all before it are on the disk. */
   persisted(at: Instant, writeId: WriteId): void {
-    let lastIndex: LogIndex | null = null;
-    while ((this.#written[0]?.writeId ?? Number.POSITIVE_INFINITY) <= writeId) {
-      lastIndex = this.#written.shift()?.lastIndex ?? null;
-    }
-    if (lastIndex === null) return;
-    this.#syncs.push({ lastIndex, at });
-    if (this.#syncs.length > SYNCS_MAX) this.#forgotten = this.#syncs.shift()?.lastIndex ?? 0;
+    let count = 0;
+    while ((this.#written[count]?.writeId ?? Infinity) <= writeId) count++;
+    const last = this.#written.splice(0, count).at(-1);
+    if (last === undefined) return;
+    this.#syncs.push({ lastIndex: last.lastIndex, at });
+    // PERF: forgetting many at once keeps the cost for each sync small.
+    if (this.#syncs.length > 2 * SYNCS_KEPT)
+      this.#forgotten = this.#syncs.splice(0, SYNCS_KEPT).at(-1)?.lastIndex ?? 0;
   }
 
   /** Null: not yet, or forgotten. */
@@ -48,7 +49,7 @@ export class SyncTimes {
   }
 
   checkBounds(pendingWrites: number): void {
-    assertAtMost("times of syncs", this.#syncs, SYNCS_MAX);
+    assertAtMost("times of syncs", this.#syncs, 2 * SYNCS_KEPT);
     assertAtMost("writes without a sync", this.#written, pendingWrites);
   }
 }

@@ -50,8 +50,8 @@ export class Reads implements Duty {
     this.#notLeader = notLeader;
   }
 
-  /** The earliest deadline of the waiting requests. */
-  get deadline(): Instant {
+  /** The earliest deadline of the waiting requests. The node asks in each turn, also while duties sleep. */
+  get dueAt(): Instant {
     let due = NEVER;
     if (this.#waiting.size === 0) return due;
     for (const { deadline } of this.#waiting.values()) due = earlier(due, deadline);
@@ -78,12 +78,14 @@ export class Reads implements Duty {
     return { code: "overloaded", what: "reads", retryAfterMs: 50 };
   }
 
+  /** Only a backup needs the duties when its index is committed. */
   get awaitsEntries(): boolean {
-    return this.#waiting.size > 0;
+    return this.#waiting.size > 0 && this.#waiting.values().some(({ of }) => of === "backup");
   }
 
-  /** Entries up to `index` are committed here. */
+  /** Entries up to `index` are committed here. The node calls this in each turn, also while duties sleep. */
   committed(index: LogIndex): void {
+    if (this.#waiting.size === 0) return;
     for (const [requestId, { of, readIndex, topic }] of this.#waiting) {
       if (readIndex === null || readIndex > index) continue;
       this.#waiting.delete(requestId);

@@ -120,6 +120,13 @@ export class Leader {
     return this.#peers.reachedByQuorum(own, roomOf) === 0;
   }
 
+  /** The last entry that every peer has. */
+  get heldByAll(): LogIndex {
+    let index = this.#server.log.lastIndex;
+    for (const { matchIndex } of this.#peers) if (matchIndex < index) index = matchIndex;
+    return index;
+  }
+
   status(before: readonly PeerStatus[]): readonly PeerStatus[] {
     return this.#peers.status(before);
   }

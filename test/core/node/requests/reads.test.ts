@@ -96,7 +96,7 @@ test.each([
 test("a read whose index is never reached here ends at its deadline", () => {
   const reads = asked(1000);
   found(10);
-  expect(reads.deadline).toBe(1100);
+  expect(reads.dueAt).toBe(1100);
   reads.alarm(at(1099));
   expect(answers()).toEqual([]);
   reads.alarm(at(1100));

@@ -180,6 +180,7 @@ export class AppendAnswers {
 
   /** Everything up to `index` is committed, while this node leads. */
   committed(index: LogIndex): void {
+    if (this.#waiters.size === 0) return;
     for (const [requestId, waiter] of this.#waiters) {
       if (waiter.index > index) continue;
       this.#waiters.delete(requestId);
