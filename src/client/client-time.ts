@@ -2,6 +2,7 @@
 // answer which could not be read meanwhile does not count as late.
 
 import type { Client } from "@grpc/grpc-js";
+import type { OwnMember } from "../api/proto/cairn-append.ts";
 
 /** A promise that resolves after some time; tests replace it. */
 export type Pause = (ms: number) => Promise<void>;
@@ -19,6 +20,7 @@ export interface ClientTime {
   end?(): void;
   /** Makes the gRPC client for an address. Simulations have their own. */
   dial?(address: string): Client;
+  readonly ownMember?: OwnMember | undefined;
   /** Stack frames differ between two runs of a seed, so a simulated client stores none. */
   readonly isSimulated?: boolean;
 }
@@ -40,6 +42,11 @@ export class ProgramTime implements ClientTime {
   readonly #pauses = new Set<() => void>();
   #tick: Promise<void> | null = null;
   #isEnded = false;
+  readonly ownMember: OwnMember | undefined;
+
+  constructor(ownMember?: OwnMember) {
+    this.ownMember = ownMember;
+  }
 
   now(): number {
     this.#unusedBeats = 0;
@@ -47,7 +54,7 @@ export class ProgramTime implements ClientTime {
       this.#count();
       this.#beats = setInterval(() => this.#beat(), BEAT_MS).unref();
     }
-    return this.#elapsed;
+    return this.#elapsed();
   }
 
   wallNow(): number {
@@ -98,13 +105,13 @@ export class ProgramTime implements ClientTime {
     for (const end of this.#pauses) end();
   }
 
-  get #elapsed(): number {
+  #elapsed(): number {
     const sinceBeatMs = performance.now() - this.#beatAt;
     return this.#elapsedMs + (this.#beats === null ? sinceBeatMs : Math.min(sinceBeatMs, BUSY_MS));
   }
 
   #count(): void {
-    this.#elapsedMs = this.#elapsed;
+    this.#elapsedMs = this.#elapsed();
     this.#beatAt = performance.now();
   }
 

@@ -1,7 +1,8 @@
 // The library on real nodes. test/sim/app/commands.test.ts has it under faults.
 
 import { once } from "node:events";
-import { expect, test } from "vitest";
+import { Client } from "@grpc/grpc-js";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { commands, createNode, Rejection } from "../../src/exports/node.ts";
 import { errorOf, startNodes } from "./real-nodes.ts";
 
@@ -189,4 +190,33 @@ test.each([
 ])("createNode refuses wrong options: %#", async (members, why) => {
   const options = { name: "a", address: "127.0.0.1:1", dataDir: "unused", ...members };
   await expect(createNode(options)).rejects.toThrow(why);
+});
+
+test("appends reach the own node without a connection, and another leader after its stop", async () => {
+  const { nodes } = await startNodes(3, newList);
+  await nodes[0]?.submit("elects a leader");
+  const leader = nodes.find((node) => node.status().role === "leader") as (typeof nodes)[number];
+  const append = (node: typeof leader, value: string) => node.append([{ value }]);
+  await append(leader, "connects");
+  const calls = vi.spyOn(Client.prototype, "makeUnaryRequest");
+  const streams = vi.spyOn(Client.prototype, "makeBidiStreamRequest");
+  onTestFinished(() => void vi.restoreAllMocks());
+  for (let nth = 1; nth <= 20; nth++) expect((await append(leader, `${nth}`)).offset).toBe(nth);
+  // Only a change of the leader on a busy machine makes these appends use a connection.
+  if (leader.status().role === "leader")
+    expect(
+      [...calls.mock.calls, ...streams.mock.calls].filter(([path]) => /Append/.test(path)),
+    ).toEqual([]);
+  await expect(leader.append([{ value: Buffer.alloc(2 ** 21) }])).rejects.toMatchObject({
+    code: "record-too-large",
+  });
+  await expect(leader.append([{ value: "x" }], { expectedEndOffset: 0 })).rejects.toMatchObject({
+    code: "end-offset-mismatch",
+  });
+  const others = nodes.filter((node) => node !== leader);
+  const appends = others.flatMap((node) => ["a", "b", "c"].map((value) => append(node, value)));
+  await leader.stop();
+  const offsets = (await Promise.all(appends)).map(({ offset }) => offset);
+  for (const node of others) offsets.push((await append(node, "later")).offset);
+  expect(offsets.sort()).toEqual([21, 22, 23, 24, 25, 26, 27, 28]);
 });

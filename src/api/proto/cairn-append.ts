@@ -4,6 +4,7 @@
 import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import { putVarint, varintLength } from "../../core/base/encoding/varint.ts";
 import { isFault, type Malformed } from "../../core/base/faults.ts";
+import type { Writable } from "../../core/base/writable.ts";
 import {
   type NewRecord,
   putNumber,
@@ -23,6 +24,13 @@ export interface AppendResponse {
   readonly partition?: number;
   readonly term: number;
   readonly duplicate: boolean;
+}
+
+/** The member that runs in the client's own process. Appends reach it without a connection. */
+export interface OwnMember {
+  readonly address: string;
+  /** Takes an encoded AppendRequest for that cluster, and leaves its bytes as they are. */
+  append(request: Buffer, cluster: string): Promise<AppendResponse | FailureDetails>;
 }
 
 const APPEND_RECORDS = 0x0a;
@@ -189,12 +197,19 @@ export function decodeAppendRequest(bytes: Uint8Array): AppendRpcRequest | Malfo
     else if (tag === APPEND_TRANSACTION) transactionId = reader.string();
     else expectedEndOffset = reader.uint();
   }
-  const conditions = { expectedEndOffset, fencingToken, ...(transactionId && { transactionId }) };
+  const request: Writable<AppendRpcRequest> = {
+    records,
+    gzip,
+    producerId,
+    epoch,
+    sequence,
+    expectedEndOffset,
+    fencingToken,
+  };
   const target = targetOf(topic, partition, topicId);
-  const place = target === undefined ? {} : { topic: target };
-  return (
-    reader.malformed ?? { records, gzip, producerId, epoch, sequence, ...conditions, ...place }
-  );
+  if (transactionId !== "") request.transactionId = transactionId;
+  if (target !== undefined) request.topic = target;
+  return reader.malformed ?? request;
 }
 
 /** A request that names neither is for the default topic. */
@@ -260,8 +275,8 @@ export function decodeAppendResponse(bytes: Uint8Array): AppendResponse | Malfor
     else if (tag === APPENDED_PARTITION) partition = reader.uint32();
     else duplicate = reader.bool();
   }
-  const place = partition === 0 ? {} : { partition };
-  return reader.malformed ?? { offset, term, duplicate, ...place };
+  if (reader.malformed !== null) return reader.malformed;
+  return partition === 0 ? { offset, term, duplicate } : { offset, term, duplicate, partition };
 }
 
 const MESSAGE_PIECES_MAX = 1024;

@@ -180,11 +180,6 @@ export class Producer {
     this.#joinedBytesMax = options.batchBytesMax;
   }
 
-  /** How many appends wait to be sent. */
-  get waiting(): number {
-    return this.#queue.length;
-  }
-
   /** The offset after the last record that was acknowledged. */
   get end(): number {
     return this.#acknowledged.end;
@@ -222,7 +217,7 @@ export class Producer {
     }
     if (signal !== undefined) append.settled = onAbort(signal, () => this.#abort(append));
     this.#queue.push(append);
-    if (this.#isReadyToSend) this.#stopLingering();
+    if (this.#isReadyToSend()) this.#stopLingering();
     if (this.#stopAlarm === null) this.#setAlarm();
     if (!this.#running) void this.#run();
   }
@@ -308,7 +303,7 @@ export class Producer {
   /** Waits until the oldest append has waited for `lingerMs`, or the batch should be sent. */
   async #linger(oldestAt: number): Promise<void> {
     const leftMs = oldestAt + this.#options.lingerMs - this.#time.now();
-    if (leftMs <= 0 || this.#isReadyToSend) return;
+    if (leftMs <= 0 || this.#isReadyToSend()) return;
     const stopped = new Promise<void>((resolve) => {
       this.#stopLingering = resolve;
     });
@@ -317,7 +312,7 @@ export class Producer {
   }
 
   /** Whether the batch is full, or has a condition. */
-  get #isReadyToSend(): boolean {
+  #isReadyToSend(): boolean {
     const { bytes, records, hasConditional } = this.#queue;
     const isFull = bytes >= this.#joinedBytesMax || records >= this.#options.batchRecordsMax;
     return isFull || hasConditional;
@@ -541,8 +536,9 @@ export class Producer {
   #encode(records: readonly EncodedRecords[], conditions: Batch["conditions"]): Buffer {
     const stamp = this.#transactions?.stamp;
     if (stamp !== this.#stamp) [this.#stamp, this.#sequence] = [stamp, 0];
-    const position = this.#isPlain ? [0, 0, 0] : [this.#id, this.#epoch, this.#sequence];
-    const [producerId = 0, epoch = 0, sequence = 0] = position;
+    const producerId = this.#isPlain ? 0 : this.#id;
+    const epoch = this.#isPlain ? 0 : this.#epoch;
+    const sequence = this.#isPlain ? 0 : this.#sequence;
     const gzip = this.#options.compression === "gzip" ? compress(records) : null;
     const request = { producerId, epoch, sequence, ...this.#topic, ...conditions, ...stamp };
     if (gzip === null) return EncodedRecords.request(records, request);
