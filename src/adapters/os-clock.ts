@@ -71,6 +71,8 @@ export class OsClock implements Clock {
     if (this.#closed) return;
     // An alarm that `fellDue` sets again for the same time still waits for the same poll.
     if (at !== this.#alarmAt) this.#dueSeen = false;
+    // PERF: most turns of a single node leave the alarm as it is.
+    else if (this.#timer !== null) return;
     this.#alarmAt = at;
     this.#arm();
   }

@@ -71,5 +71,7 @@ test("a large node collects young buffers after 16 MiB, however many stay alive"
   expect([after("live", 100), after("young", 16), after("young", 1)]).toEqual([0, 0, 1]);
   expect([after("young", 20, 1), after("young", 0)]).toEqual([1, 2]);
   // Buffers that survive cause one collection, and not one at each poll.
-  expect([after("live", 50), after("live", 0), after("young", 10)]).toEqual([3, 3, 3]);
+  expect([after("live", 50), after("young", 10), after("live", 0)]).toEqual([3, 3, 3]);
+  // After that quiet turn, a new load is noticed within 33 turns.
+  expect(Array.from({ length: 33 }, () => after("young", 1)).indexOf(4)).toBe(32);
 });
