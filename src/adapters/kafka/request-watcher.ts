@@ -2,7 +2,7 @@
 // `kafka/Produce`, and the code is OK or the first error in the response.
 
 import type { Logger } from "pino";
-import type { RequestResult, RequestWatcher } from "../../api/kafka/broker/connection.ts";
+import type { RequestResult, RequestWatcher } from "../../api/kafka/broker/exchange.ts";
 import { Disconnect } from "../../api/kafka/broker/handler.ts";
 import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";

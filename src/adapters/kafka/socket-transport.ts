@@ -17,10 +17,12 @@ export class SocketTransport implements Transport {
   readonly #drained: () => void;
   readonly #parts: Uint8Array[] = [];
   #bytes = 0;
+  /** Whether `#writeNext` is due, in the next tick or when the socket has drained. */
   #isWriting = false;
+  #isCongested = false;
   #isClosing = false;
 
-  /** `drained` is called whenever everything is written. */
+  /** `drained` is called when the socket has taken everything after `write` has returned false. */
   constructor(socket: Duplex, drained: () => void) {
     this.#socket = socket;
     this.#drained = drained;
@@ -37,7 +39,8 @@ export class SocketTransport implements Transport {
     }
     if (!this.#isWriting) process.nextTick(this.#writeNext);
     this.#isWriting = true;
-    return this.#bytes < SLICE_BYTES;
+    this.#isCongested ||= this.#bytes >= SLICE_BYTES;
+    return !this.#isCongested;
   }
 
   setPaused(isPaused: boolean): void {
@@ -55,23 +58,32 @@ export class SocketTransport implements Transport {
     if (!this.#isWriting) this.#writeNext();
   }
 
+  /** PERF: a write has no callback, which would cost a tick even if the kernel takes it at once. */
   readonly #writeNext = (): void => {
     const socket = this.#socket;
-    if (socket.destroyed) return;
-    this.#isWriting = this.#parts.length > 0;
-    if (this.#isWriting) {
+    while (this.#parts.length > 0 && !socket.destroyed) {
       const slice = joinedIfSmall(this.#takeSlice());
-      socket.cork();
-      for (const part of slice.slice(0, -1)) socket.write(part);
-      socket.write(slice.at(-1), this.#writeNext);
+      if (slice.length > 1) socket.cork();
+      for (const part of slice) socket.write(part);
       socket.uncork();
-    } else if (this.#isClosing) socket.end(() => socket.destroy());
-    else this.#drained();
+      if (socket.writableNeedDrain) {
+        socket.once("drain", this.#writeNext);
+        return;
+      }
+    }
+    if (socket.destroyed) return;
+    this.#isWriting = false;
+    if (this.#isClosing) socket.end(() => socket.destroy());
+    else if (this.#isCongested) {
+      this.#isCongested = false;
+      this.#drained();
+    }
   };
 
   /** Whole parts, until they have SLICE_BYTES. */
   #takeSlice(): Uint8Array[] {
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     while (count < this.#parts.length && bytes < SLICE_BYTES)
       bytes += this.#parts[count++]?.length ?? 0;
     this.#bytes -= bytes;

@@ -20,6 +20,9 @@ const CLOCK_WEIGHT = 8;
 /** A step of this weight may take a slice by itself, so it gets a turn of its own. */
 export const HEAVY_WEIGHT: number = 128 * 1024;
 
+/** The step of an iterator that is written by hand. PERF: for a short list, a generator costs more than the work. */
+const ITEM_DONE = { done: false, value: 1 } as const;
+
 /** Runs `task` after the events that are waiting. */
 export type NextTurn = (task: () => void) => void;
 
@@ -58,12 +61,12 @@ export class Slices {
   };
 
   /** Runs `steps` in slices. They yield their weight: 1 after an item, or the bytes before a conversion. */
-  run<Result>(steps: Steps<Result>): Sliced<Result> {
+  run<Result>(steps: Iterator<number, Result>): Sliced<Result> {
     const step = this.#runSlice(steps);
     return step.done ? step.value : this.#runRest(steps);
   }
 
-  async #runRest<Result>(steps: Steps<Result>): Promise<Result> {
+  async #runRest<Result>(steps: Iterator<number, Result>): Promise<Result> {
     for (;;) {
       await this.pause();
       const step = this.#runSlice(steps);
@@ -71,7 +74,7 @@ export class Slices {
     }
   }
 
-  #runSlice<Result>(steps: Steps<Result>): IteratorResult<number, Result> {
+  #runSlice<Result>(steps: Iterator<number, Result>): IteratorResult<number, Result> {
     const slice = new Slice(this.#clock, this.#itemsMax);
     for (;;) {
       const step = steps.next();
@@ -80,7 +83,14 @@ export class Slices {
   }
 
   each<Item>(items: Iterable<Item>, work: (item: Item) => unknown): Sliced<void> {
-    return this.run(eachInSteps(items, work));
+    const iterator = items[Symbol.iterator]();
+    const next = (): IteratorResult<number, void> => {
+      const item = iterator.next();
+      if (item.done) return { done: true, value: undefined };
+      work(item.value);
+      return ITEM_DONE;
+    };
+    return this.run({ next });
   }
 
   map<Item, Result>(items: Iterable<Item>, convert: (item: Item) => Result): Sliced<Result[]> {
@@ -89,12 +99,34 @@ export class Slices {
 
   /** Maps lists within a list, such as the partitions of topics. `join` gets those of one parent. */
   mapNested<Parent, Item, Result, Joined>(
-    parents: Iterable<Parent>,
-    itemsIn: (parent: Parent) => Iterable<Item>,
+    parents: readonly Parent[],
+    itemsIn: (parent: Parent) => readonly Item[],
     convert: (item: Item, parent: Parent) => Result,
     join: (results: Result[], parent: Parent) => Joined,
   ): Sliced<Joined[]> {
-    return this.run(mapNestedInSteps(parents, itemsIn, convert, join));
+    const joined = new Array<Joined>(parents.length);
+    let nth = 0;
+    let items: readonly Item[] | null = null;
+    let results: Result[];
+    let at = 0;
+    const next = (): IteratorResult<number, Joined[]> => {
+      if (nth === parents.length) return { done: true, value: joined };
+      const parent = parents[nth] as Parent;
+      if (items === null) {
+        items = itemsIn(parent);
+        results = new Array(items.length);
+        at = 0;
+      }
+      if (at < items.length) {
+        results[at] = convert(items[at] as Item, parent);
+        at++;
+      } else {
+        joined[nth++] = join(results, parent);
+        items = null;
+      }
+      return ITEM_DONE;
+    };
+    return this.run({ next });
   }
 
   async filter<Item>(items: Iterable<Item>, isKept: (item: Item) => boolean): Promise<Item[]> {
@@ -189,21 +221,6 @@ export function* mapInSteps<Item, Result>(
     yield 1;
   }
   return results;
-}
-
-function* mapNestedInSteps<Parent, Item, Result, Joined>(
-  parents: Iterable<Parent>,
-  itemsIn: (parent: Parent) => Iterable<Item>,
-  convert: (item: Item, parent: Parent) => Result,
-  join: (results: Result[], parent: Parent) => Joined,
-): Steps<Joined[]> {
-  const joined: Joined[] = [];
-  for (const parent of parents) {
-    const results = yield* mapInSteps(itemsIn(parent), (item) => convert(item, parent));
-    joined.push(join(results, parent));
-    yield 1;
-  }
-  return joined;
 }
 
 /** Divides a list for requests to the node, each of which is one step. */

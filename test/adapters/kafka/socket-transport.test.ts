@@ -21,3 +21,24 @@ test.each([false, true])(
     expect([socket.destroyed, drained.mock.calls.length]).toEqual([isClosed, isClosed ? 0 : 1]);
   },
 );
+
+test("small responses of one tick are one write, and need no report that they have left", async () => {
+  const socket = new PassThrough();
+  const [drained, write] = [vi.fn(), vi.spyOn(socket, "write")];
+  const transport = new SocketTransport(socket, drained);
+  expect([1, 2].map((n) => transport.write([Buffer.of(n)]))).toEqual([true, true]);
+  await setImmediate();
+  expect([write.mock.calls, drained.mock.calls]).toEqual([[[Buffer.of(1, 2)]], []]);
+});
+
+test("small responses that nobody reads congest the connection until they are read", async () => {
+  const socket = new PassThrough();
+  const drained = vi.fn();
+  const transport = new SocketTransport(socket, drained);
+  let count = 1;
+  for (; count < 1000 && transport.write([Buffer.alloc(1000)]); count++) await setImmediate();
+  expect(count).toBeLessThan(300);
+  expect(drained).not.toHaveBeenCalled();
+  socket.resume();
+  await expect.poll(() => drained.mock.calls.length).toBe(1);
+});

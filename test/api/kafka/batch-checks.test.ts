@@ -21,6 +21,7 @@ import type { Instant } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import {
   encodeKafkaBody,
+  isCompressedBatch,
   KAFKA_HEAD_BYTES,
   kafkaPrefix,
 } from "../../../src/core/entries/kafka-batch.ts";
@@ -68,7 +69,9 @@ function connectionWithThreads() {
   /** The name of each request that has begun, with the number of its checked batches. */
   const begun: string[] = [];
   const send = (name: string, ...batches: Uint8Array[]) =>
-    void checks.inOrder(batches, async (checked) => begun.push(name + checked.size));
+    void checks.inOrder(batches.filter(isCompressedBatch), async (checked) =>
+      begun.push(name + checked.size),
+    );
   return { slices, checks, jobs, timers, inFlight, hasRoom, begun, send };
 }
 

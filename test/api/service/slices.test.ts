@@ -64,7 +64,7 @@ test("a nested list pauses within a parent, and between empty ones", async () =>
   const { slices, work, runAll } = setUp(0, 2);
   const joined = slices.mapNested(
     ["abc", "", "", "d"],
-    (text) => text,
+    (text) => [...text],
     work,
     (parts) => parts.join(""),
   );

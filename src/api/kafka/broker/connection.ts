@@ -1,26 +1,12 @@
 // One client's connection, without its socket. Requests begin in order and responses leave in order.
 // While a request cannot begin, the connection is not read, so TCP slows the client down.
 
-import { EMPTY_BYTES } from "../../../core/base/encoding/bytes.ts";
 import { type Instant, millis } from "../../../core/base/ids.ts";
 import { Caller } from "../../service/caller.ts";
-import { statusOf } from "../../service/fault-status.ts";
 import { Responses } from "../../service/memory/responses.ts";
-import { ApiVersions } from "../protocol/cluster-apis.ts";
-import { ERROR } from "../protocol/error-codes.ts";
-import {
-  encodeResponse,
-  type RequestHeader,
-  readRequestHeader,
-  readRequestInSteps,
-  writeResponseInSteps,
-} from "../protocol/messages.ts";
-import type { Api } from "../protocol/schema.ts";
-import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
+import { Exchange, type ExchangeHost, type Outcome, type RequestWatcher } from "./exchange.ts";
 import { Frames } from "./frames.ts";
-import type { KafkaCall } from "./handler.ts";
 import { type ApiHandler, type BrokerContext, Disconnect } from "./handler.ts";
-import { responseWithoutLeader } from "./leaderless.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
 import { LOGIN_FAILED } from "./passwords.ts";
@@ -28,8 +14,7 @@ import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
 import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
-import { RightUnknown } from "./rights.ts";
-import { KafkaSession, versionsOf } from "./session.ts";
+import { KafkaSession } from "./session.ts";
 import type { StatusHistory } from "./status-history.ts";
 import type { RequestUploads, Upload } from "./uploads.ts";
 
@@ -71,12 +56,6 @@ export interface Transport {
   close(dropsUnsent?: boolean): void;
 }
 
-/** The first error code of a response, which may be 0. Undefined if the handler has thrown. */
-export type RequestResult = number | Disconnect | undefined;
-
-/** Called when a request begins. The function that it returns is called when the request ends. */
-export type RequestWatcher = (caller: Caller) => (result: RequestResult) => void;
-
 export interface BrokerPorts {
   /** Null if there are no users with passwords. */
   readonly passwords: Passwords | null;
@@ -99,33 +78,16 @@ export interface Shared extends BrokerPorts {
   readonly connections: Set<Connection>;
 }
 
-const CLIENT_ID_LOGGED_MAX = 100;
-
-type Outcome = readonly Uint8Array[] | Disconnect;
-
-interface Running {
-  readonly isPipelined: boolean;
-  /**
-   * True if the handler yielded to the event loop before it had submitted all its work (slices.ts). Later
-   * requests then wait, or they would overtake it.
-   */
-  isSliced: boolean;
-  caller: Caller | null;
-  outcome: Outcome | null;
-}
-
 export class Connection {
   readonly #shared: Shared;
   readonly #client: Client;
   readonly #transport: Transport;
-  readonly #listener: Listener;
+  readonly #host: ExchangeHost;
   readonly #session: KafkaSession;
   readonly #frames = new Frames();
-  readonly #running: Running[] = [];
-  readonly #unstored = new UnstoredBatches();
+  readonly #running: Exchange[] = [];
   readonly #checks: BatchChecks;
   readonly #reads: ConnectionReads;
-  readonly #rackReads: RackReads;
   readonly #responses: Responses;
   readonly #openedAt: Instant;
   #activeAt: Instant;
@@ -146,17 +108,47 @@ export class Connection {
     this.#shared = shared;
     this.#client = client;
     this.#transport = transport;
-    this.#listener = listener;
     const passwords = listener.hasSasl ? shared.passwords : null;
     this.#session = new KafkaSession(client, passwords, shared.handlers);
     this.#checks = new BatchChecks(shared.context, this.#advance);
-    this.#rackReads = new RackReads(shared.catchUps);
     this.#reads = new ConnectionReads(shared.context, shared.readRoom);
     this.#responses = new Responses(shared.context.service.node.memory, "kafka", () =>
       this.close("a response was read slowly while others waited for memory (response-bytes)"),
     );
+    this.#host = this.#createHost(listener);
     this.#openedAt = this.#activeAt = shared.context.clock.now();
     shared.connections.add(this);
+  }
+
+  #createHost(listener: Listener): ExchangeHost {
+    const { context, history, catchUps, limits, watcher } = this.#shared;
+    const { host, port } = this.#client;
+    return {
+      session: this.#session,
+      call: {
+        ...context,
+        version: 0,
+        clientId: "",
+        software: "",
+        caller: new Caller(null),
+        history,
+        clientHost: host,
+        listener,
+        responses: this.#responses,
+        unstored: new UnstoredBatches(),
+        checks: this.#checks,
+        reads: this.#reads,
+        rackReads: new RackReads(catchUps),
+      },
+      peer: `${host}:${port}`,
+      elementsMax: limits.elementsMax,
+      watcher,
+      refused: () => {
+        if (this.#state !== "closed") this.#state = "finishing";
+      },
+      failed: (error) => this.#shared.failed(error),
+      settled: () => this.#respond(),
+    };
   }
 
   /** The caller may use the chunk's memory again afterwards. */
@@ -223,10 +215,12 @@ export class Connection {
   /** Begins as many requests as it may. */
   readonly #advance = (): void => {
     const { clock } = this.#shared.context;
-    const begunAt = clock.now();
+    let begunAt: Instant | null = null;
     while (!this.#isYielding && (this.#state === "open" || this.#state === "ended")) {
       this.#next ??= this.#receive();
-      if (this.#next === null || !this.#maybeBegin(this.#next)) break;
+      if (this.#next === null) break;
+      begunAt ??= clock.now();
+      if (!this.#maybeBegin(this.#next)) break;
       this.#next = null;
       if (clock.now() - begunAt > BUSY_MAX) this.#yield(0);
     }
@@ -308,127 +302,12 @@ export class Connection {
       return false;
     }
     if (upload?.mayBegin(frame.length, isPipelined) === false) return false;
-    const running: Running = { isPipelined, isSliced: false, caller: null, outcome: null };
-    this.#running.push(running);
+    const exchange = new Exchange(this.#host, handler, upload);
+    this.#running.push(exchange);
     this.#upload = null;
-    const settle = (outcome: Outcome): void => {
-      running.outcome = outcome;
-      this.#respond();
-      upload?.ended();
-    };
-    const { slices } = this.#shared.context.service;
-    const { waiting } = slices;
-    const work = this.#session.expectsBareToken
-      ? this.#exchangeToken(frame)
-      : this.#run(frame, handler, running);
-    running.isSliced = slices.waiting > waiting;
-    work.then(settle, (error: unknown) => {
-      this.#shared.failed(error);
-      settle(new Disconnect("a request failed"));
-    });
+    exchange.begin(frame);
     upload?.arrived();
     return true;
-  }
-
-  async #run(
-    frame: Uint8Array,
-    handler: ApiHandler | undefined,
-    running: Running,
-  ): Promise<Outcome> {
-    const { subject } = this.#session;
-    const { slices } = this.#shared.context.service;
-    let ended: ReturnType<RequestWatcher> | undefined;
-    let result: RequestResult;
-    try {
-      const reader = new Reader(frame, this.#shared.limits.elementsMax);
-      const header = readRequestHeader(reader);
-      const { key, version, correlationId, clientId } = header;
-      if (handler === undefined) {
-        return this.#refuse(
-          subject === null
-            ? "the client has shown neither a certificate nor a password that its listener takes"
-            : `API ${key} of the client ${quoteClientId(clientId)} is not served`,
-        );
-      }
-      const { api } = handler;
-      if (version < api.versions[0] || version > api.versions[1]) {
-        if (api !== ApiVersions) return this.#refuse(describeRefusedVersion(api, header));
-        const response = { errorCode: ERROR.unsupportedVersion, apiKeys: versionsOf([api]) };
-        return encodeResponse(ApiVersions, { version: 0, correlationId }, response);
-      }
-      const caller = this.#callerOf(api.name, correlationId);
-      running.caller = caller;
-      const reading = slices.run(readRequestInSteps(reader, api, version));
-      const request = reading instanceof Promise ? await reading : reading;
-      const call: KafkaCall = {
-        version,
-        clientId,
-        software: this.#session.software,
-        history: this.#shared.history,
-        clientHost: this.#client.host,
-        listener: this.#listener,
-        responses: this.#responses,
-        unstored: this.#unstored,
-        checks: this.#checks,
-        reads: this.#reads,
-        rackReads: this.#rackReads,
-        caller,
-        ...this.#shared.context,
-      };
-      const retriable = responseWithoutLeader(api, request, call);
-      const writer = new Writer();
-      if (retriable !== null) {
-        await slices.run(writeResponseInSteps(writer, api, header, retriable));
-        return writer.finish();
-      }
-      const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
-      if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
-      ended = this.#shared.watcher?.(caller);
-      let reply: unknown = await handler.handle(request, call);
-      if (reply instanceof Disconnect)
-        reply = responseWithoutLeader(api, request, call, true) ?? reply;
-      if (reply instanceof Disconnect || reply === null) {
-        result = reply ?? ERROR.none;
-        return reply ?? [];
-      }
-      await slices.run(writeResponseInSteps(writer, api, header, reply));
-      result = writer.errorCode;
-      return writer.finish();
-    } catch (error) {
-      if (error instanceof RightUnknown) return this.#refuse(error.message);
-      if (!(error instanceof MalformedMessage)) throw error;
-      return this.#refuse(`a request is malformed: ${error.message}`);
-    } finally {
-      ended?.(result);
-    }
-  }
-
-  #callerOf(api: string, correlationId: number): Caller {
-    const { host, port } = this.#client;
-    const caller = new Caller(this.#session.subject, {
-      method: `kafka/${api}`,
-      peer: `${host}:${port}`,
-      requestId: String(correlationId),
-      isSecure: this.#listener.hasTls === true,
-      span: null,
-    });
-    caller.login = this.#session.login;
-    return caller;
-  }
-
-  /** No request may overtake one that is refused. */
-  #refuse(why: string): Disconnect {
-    this.#state = "finishing";
-    return new Disconnect(why);
-  }
-
-  async #exchangeToken(token: Uint8Array): Promise<Outcome> {
-    const reply = await this.#session.authenticate(token);
-    if (reply instanceof Disconnect) return reply;
-    const { errorCode, authBytes = EMPTY_BYTES } = reply;
-    const writer = new Writer();
-    writer.raw(authBytes);
-    return errorCode === undefined ? writer.finish() : [];
   }
 
   #congest(response: readonly Uint8Array[]): void {
@@ -462,19 +341,4 @@ export class Connection {
     else if (this.#finishesAfterLogin) this.finish();
     this.#advance();
   }
-}
-
-/** The client sees only a closed connection, so the node's log must say who it is and what to do. */
-function describeRefusedVersion(api: Api, { version, clientId }: RequestHeader): string {
-  const [oldest, newest] = api.versions;
-  const remedy =
-    version < oldest
-      ? "set its Kafka version to 2.4 or later, or upgrade it"
-      : "set its Kafka version to 4.0, or let it ask the broker for its versions";
-  const sent = `the client ${quoteClientId(clientId)} sent ${api.name} ${version}`;
-  return `${sent}, but only versions ${oldest} to ${newest} are served: ${remedy}`;
-}
-
-function quoteClientId(clientId: string): string {
-  return JSON.stringify(clientId.slice(0, CLIENT_ID_LOGGED_MAX));
 }

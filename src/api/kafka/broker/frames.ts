@@ -54,11 +54,10 @@ export class Frames {
 
   /** The size of the next frame; null until it has arrived. */
   size(): number | null {
-    while (this.#sizeBytes < 4) {
+    for (; this.#sizeBytes < 4; this.#sizeBytes++) {
       if (!this.hasBacklog) return null;
-      const bytes = this.#consume(4 - this.#sizeBytes);
-      for (const byte of bytes) this.#size = 256 * this.#size + byte;
-      this.#sizeBytes += bytes.length;
+      this.#size = 256 * this.#size + (this.#chunks[0]?.[this.#at] as number);
+      this.#skip(1);
     }
     return this.#size;
   }
@@ -98,11 +97,14 @@ export class Frames {
   #consume(bytesMax: number): Uint8Array {
     const chunk = this.#chunks[0] as Uint8Array;
     const piece = chunk.subarray(this.#at, this.#at + bytesMax);
-    this.#at += piece.length;
-    if (this.#at === chunk.length) {
-      this.#chunks.shift();
-      this.#at = 0;
-    }
+    this.#skip(piece.length);
     return piece;
+  }
+
+  #skip(count: number): void {
+    this.#at += count;
+    if (this.#at < (this.#chunks[0] as Uint8Array).length) return;
+    this.#chunks.shift();
+    this.#at = 0;
   }
 }

@@ -11,6 +11,10 @@ import { CATCH_UP, clusterOf } from "./cluster.ts";
 import { NO_COORDINATOR } from "./groups/coordinator.ts";
 import type { KafkaCall } from "./handler.ts";
 
+export function mayAnswerWithoutLeader(api: Api): boolean {
+  return api === Metadata || api === FindCoordinator;
+}
+
 /** Null if the usual handling applies. The response names only brokers, so it needs no right. */
 export function responseWithoutLeader(
   api: Api,
@@ -18,7 +22,7 @@ export function responseWithoutLeader(
   call: KafkaCall,
   hasWaited = false,
 ): object | null {
-  if (api !== Metadata && api !== FindCoordinator) return null;
+  if (!mayAnswerWithoutLeader(api)) return null;
   const status = mayBePythonConsumer(call) ? call.service.status() : null;
   if (status === null || status.leader !== null) return null;
   // While this request waits, the client would send others to the members that are down.

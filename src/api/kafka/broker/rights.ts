@@ -165,18 +165,24 @@ export function forEach<Request, Response, In extends keyof Request, Out extends
 ): Right<Request, Response> {
   return (request, call, handle) => {
     const items = request[asked] as ItemOf<Request[In]>[];
-    const [allowed, refusals]: [unknown[], unknown[]] = [[], []];
+    let nth = 0;
+    /** Null until an item is denied. */
+    let lists: { readonly allowed: unknown[]; readonly refusals: unknown[] } | null = null;
     const sort = (item: ItemOf<Request[In]>): void => {
       const denied = check(item, call, request);
-      if (denied === null) allowed.push(item);
-      else refusals.push(refuse(item, denied, call));
+      if (denied === null) lists?.allowed.push(item);
+      else {
+        lists ??= { allowed: items.slice(0, nth), refusals: [] };
+        lists.refusals.push(refuse(item, denied, call));
+      }
+      nth++;
     };
-    const answer = (): HandlerAnswer<Response> =>
-      refusals.length === 0
-        ? handle(request, call)
-        : withList(handle({ ...request, [asked]: allowed }, call), answered, (results) =>
-            results.concat(refusals),
-          );
+    const answer = (): HandlerAnswer<Response> => {
+      if (lists === null) return handle(request, call);
+      const { allowed, refusals } = lists;
+      const reply = handle({ ...request, [asked]: allowed }, call);
+      return withList(reply, answered, (results) => results.concat(refusals));
+    };
     return andThen(call.service.slices.each(items, sort), answer);
   };
 }

@@ -6,7 +6,6 @@ import { isFault } from "../../../../core/base/faults.ts";
 import {
   type CheckedKafkaBatch,
   checkKafkaBatch,
-  isCompressedBatch,
   KAFKA_PREFIX_BYTES,
   type KafkaBatchFault,
 } from "../../../../core/entries/kafka-batch.ts";
@@ -102,15 +101,15 @@ export class BatchChecks {
     return this.#waiting.length >= WAITING_MAX;
   }
 
-  /** Calls `handle` once the compressed batches are checked, and after that of each earlier call. */
+  /** Calls `handle` once these compressed batches are checked, and after that of each earlier call. */
   inOrder<Reply>(
-    all: readonly (Uint8Array | null)[],
+    batches: readonly Uint8Array[],
     handle: (checked: CheckedBatches) => Promise<Reply>,
   ): Promise<Reply> {
     const { service, threads } = this.#context;
     if (threads === undefined) return handle(NONE);
     const job = {
-      batches: all.filter(isCompressedBatch),
+      batches,
       bytesMax: service.limits.unpackedBytesMax,
       totalBytesMax: UNPACKED_BATCHES_MAX * service.options.batchBytesMax,
     };

@@ -70,8 +70,9 @@ export class ConnectionReads {
 
   /** A Fetch begins. Returns what was read for it, in the order in which it was read. */
   begin(): Promise<ReadEarly[]> | null {
-    this.expire(this.#context.clock.now());
-    this.#isPrompt = this.#keptUntil !== null && this.#context.clock.now() < this.#keptUntil;
+    const now = this.#context.clock.now();
+    this.expire(now);
+    this.#isPrompt = this.#keptUntil !== null && now < this.#keptUntil;
     this.#keptUntil = null;
     const ahead = this.#ahead;
     this.#dropAhead();

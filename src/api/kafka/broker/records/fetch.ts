@@ -3,6 +3,7 @@
 
 import { isFault } from "../../../../core/base/faults.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../../../core/entries/kafka-batch.ts";
+import { andThen, type Sliced } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
@@ -33,13 +34,15 @@ export const GAP_MARKERS_SINCE = 11;
 const KAFKA_GO_VERSION = 10;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
+type Answer = Sliced<Reply<typeof Fetch>>;
+
 async function fetchRecords(
   request: RequestOf<typeof Fetch>,
   call: KafkaCall,
 ): Promise<Reply<typeof Fetch>> {
   const { slices } = call.service;
   const all: Reading[] = [];
-  const topics = await slices.mapNested(
+  const listing = slices.mapNested(
     request.topics,
     ({ partitions }) => partitions,
     ({ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes }, { topic, topicId }) => {
@@ -64,15 +67,16 @@ async function fetchRecords(
     },
     (readings, { topic, topicId }) => ({ topic, topicId, readings }),
   );
+  const topics = listing instanceof Promise ? await listing : listing;
   const route = request.rackId ? await rackRoute(call, request.rackId) : leaderRoute(call);
   await new LongPoll(request, call, route, all).run();
-  const responses = await slices.mapNested(
+  const responses = slices.mapNested(
     topics,
     ({ readings }) => readings,
     (reading) => responseOf(reading, call.version),
     (partitions, { topic, topicId }) => ({ topic, topicId, partitions }),
   );
-  return { responses };
+  return { responses: responses instanceof Promise ? await responses : responses };
 }
 
 function failed(partitionIndex: number, errorCode: number) {
@@ -120,29 +124,31 @@ function responseOf(reading: Reading, version: number) {
 }
 
 /** The session comes first, so that the rights of all partitions of a session are checked each time. */
-const inSession: RightOf<typeof Fetch> = async (request, call, handle) => {
+const inSession: RightOf<typeof Fetch> = (request, call, handle) => {
   const { session } = call.reads;
   const { slices } = call.service;
-  const full = await slices.run(session.expand(request, call.version, call.random));
-  if (isFault(full)) return { errorCode: full.errorCode };
-  const reply = await handle(full, call);
-  return reply === null || reply instanceof Disconnect ? reply : slices.run(session.shorten(reply));
+  const shorten = (reply: Reply<typeof Fetch>): Answer =>
+    reply === null || reply instanceof Disconnect ? reply : slices.run(session.shorten(reply));
+  return andThen(
+    slices.run(session.expand(request, call.version, call.random)),
+    (full): Answer =>
+      isFault(full) ? { errorCode: full.errorCode } : andThen(handle(full, call), shorten),
+  );
 };
 
 /** Access rules go by name, so the topics get their names before the rights are checked. */
-const withNames: RightOf<typeof Fetch> = async (request, call, handle) => {
+const withNames: RightOf<typeof Fetch> = (request, call, handle) => {
   if (call.version < BY_ID_SINCE) return handle(request, call);
-  const names = await namesOf(
-    call,
-    request.topics.map(({ topicId }) => topicId),
-  );
-  if (names instanceof Disconnect) return names;
-  const topics = request.topics.map(({ topicId, partitions }, at) => ({
-    topic: names[at] as string,
-    topicId,
-    partitions,
-  }));
-  return handle({ ...request, topics }, call);
+  const ids = request.topics.map(({ topicId }) => topicId);
+  return andThen(namesOf(call, ids), (names): Answer => {
+    if (names instanceof Disconnect) return names;
+    const topics = request.topics.map(({ topicId, partitions }, at) => ({
+      topic: names[at] as string,
+      topicId,
+      partitions,
+    }));
+    return handle({ ...request, topics }, call);
+  });
 };
 
 export const FETCH_HANDLERS: readonly ApiHandler[] = [

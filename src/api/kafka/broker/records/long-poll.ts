@@ -17,7 +17,7 @@ import type { FoundPartition } from "../../../../core/state/topic-state.ts";
 import { Caller } from "../../../service/caller.ts";
 import type { AnswerTo } from "../../../service/in-flight.ts";
 import { NO_MEMORY, sizeOf } from "../../../service/memory/charged-reads.ts";
-import type { Slices } from "../../../service/slices.ts";
+import type { Sliced, Slices } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Fetch } from "../../protocol/record-apis.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
@@ -78,15 +78,20 @@ export class LongPoll {
     const early = ahead === null ? [] : await ahead;
 
     // 1. locate
-    await this.#slices.run(this.#locate());
+    const locating = this.#slices.run(this.#locate());
+    if (locating instanceof Promise) await locating;
 
     // 2. confirm
     const unconfirmed = this.#readings.filter(hasFinalError);
-    if (unconfirmed.length > 0) await this.#confirm(unconfirmed);
-    const confirmed = await this.#slices.unique(unconfirmed.filter(hasFinalError));
+    let confirmed: Set<Reading> | null = null;
+    if (unconfirmed.length > 0) {
+      await this.#confirm(unconfirmed);
+      confirmed = await this.#slices.unique(unconfirmed.filter(hasFinalError));
+    }
 
     // 3. redirect
-    await this.#redirect();
+    const { beforeRead } = this.#route;
+    if (beforeRead !== undefined) await this.#redirect(beforeRead);
 
     // 4. read. It is repeated only if compaction has left nothing in what the last read found.
     if (early.length > 0) await this.#takeEarly(early);
@@ -101,7 +106,7 @@ export class LongPoll {
     if (awaitsStore || (this.#wantsMore && this.#request.maxWaitMs > 0)) await this.#wait();
 
     // 6. recheck. A member that was behind may have applied a deletion, but not yet the topic's successor.
-    const late = this.#readings.filter((each) => hasFinalError(each) && !confirmed.has(each));
+    const late = this.#readings.filter((each) => hasFinalError(each) && !confirmed?.has(each));
     if (late.length > 0) await this.#confirm(late);
     for (const reading of late) if (!isFault(reading.found)) reading.found = NOT_LEADER;
     this.#checkRights();
@@ -175,10 +180,8 @@ export class LongPoll {
   }
 
   /** The consumer hears at once of partitions that it should read elsewhere. */
-  async #redirect(): Promise<void> {
-    const { beforeRead } = this.#route;
-    if (beforeRead === undefined) return;
-    await this.#slices.each(this.#readings, (reading) => {
+  #redirect(beforeRead: NonNullable<ReadRoute["beforeRead"]>): Sliced<void> {
+    return this.#slices.each(this.#readings, (reading) => {
       if (isFault(reading.found)) return;
       reading.redirect = beforeRead(reading.found.id);
       if (reading.redirect !== null) this.#fail(reading, ERROR.notLeaderOrFollower);
@@ -235,15 +238,16 @@ export class LongPoll {
         parts,
         bytesMax: this.#taken.bytesMax - this.#taken.bytes,
       });
-      if (!isFault(answer) || !waiter.isGone)
-        await this.#slices.run(this.#takeAll(readings, answer));
+      if (isFault(answer) && waiter.isGone) break;
+      const taking = this.#slices.run(this.#takeAll(readings, answer));
+      if (taking instanceof Promise) await taking;
     } while (this.#wantsMore && !waiter.isGone && !caller.isGone);
     responses.hurry = null;
     stop();
-    await this.#slices.run(this.#locate());
+    return this.#slices.run(this.#locate());
   }
 
-  async #read(unread: readonly Reading[]): Promise<void> {
+  #read(unread: readonly Reading[]): Promise<void> {
     const { service, caller } = this.#call;
     const readings =
       unread.length > PARTS_MAX
@@ -251,8 +255,9 @@ export class LongPoll {
         : unread;
     const parts = readings.map((reading) => partOf(reading, reading.bytesLeft, false));
     const bytesMax = this.#taken.bytesMax - this.#taken.bytes;
-    const answer = await service.node.ask(caller, { kind: "fetch-partitions", parts, bytesMax });
-    await this.#slices.run(this.#takeAll(readings, answer));
+    return service.node
+      .ask(caller, { kind: "fetch-partitions", parts, bytesMax })
+      .then((answer) => this.#slices.run(this.#takeAll(readings, answer)));
   }
 
   *#takeAll(

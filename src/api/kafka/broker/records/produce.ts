@@ -1,6 +1,8 @@
 // Serves Produce. Whatever `acks` says, a majority has fsynced a batch before it is acknowledged.
 
 import { EMPTY_BYTES } from "../../../../core/base/encoding/bytes.ts";
+import { isCompressedBatch } from "../../../../core/entries/kafka-batch.ts";
+import { andThen } from "../../../service/slices.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
@@ -14,13 +16,13 @@ function checkAndProduce(
   request: RequestOf<typeof Produce>,
   call: KafkaCall,
 ): Promise<Reply<typeof Produce>> {
-  const batches: (Uint8Array | null)[] = [];
+  const batches: Uint8Array[] = [];
   for (const { partitionData } of request.topicData)
-    for (const { records } of partitionData) batches.push(records);
+    for (const { records } of partitionData) if (isCompressedBatch(records)) batches.push(records);
   return call.checks.inOrder(batches, (checked) => produce(request, call, checked));
 }
 
-async function produce(
+function produce(
   { transactionalId, acks, topicData }: RequestOf<typeof Produce>,
   call: KafkaCall,
   checked: CheckedBatches,
@@ -28,7 +30,7 @@ async function produce(
   const isSingle = topicData.length === 1 && topicData[0]?.partitionData.length === 1;
   const appends = new ProducedBatches(call, transactionalId, checked, isSingle);
   const refusal: KafkaFault | null = Math.abs(acks) > 1 ? refused(ERROR.invalidRequiredAcks) : null;
-  const responses = await call.service.slices.mapNested(
+  const added = call.service.slices.mapNested(
     topicData,
     ({ partitionData }) => partitionData,
     ({ index, records }, { name }) => {
@@ -39,8 +41,15 @@ async function produce(
     },
     (partitionResponses, { name }) => ({ name, partitionResponses }),
   );
-  await appends.answered();
-  if (acks !== 0) return { responses };
+  const reply = andThen(added, (responses) =>
+    appends.whenAnswered(() => (acks === 0 ? replyWithoutAcks(responses) : { responses })),
+  );
+  return Promise.resolve(reply);
+}
+
+function replyWithoutAcks(
+  responses: readonly { readonly partitionResponses: readonly PartitionResult[] }[],
+): Disconnect | null {
   // Only a closed connection makes such a client look for the leader again.
   const failed = responses
     .flatMap((topic) => topic.partitionResponses)

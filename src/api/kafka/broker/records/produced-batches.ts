@@ -107,7 +107,7 @@ export class ProducedBatches implements BatchFormat<ProducedBatch, KafkaFault> {
     this.#receivedAt = call.clock.now();
   }
 
-  /** Appends a batch. `result` is complete when `answered` resolves. */
+  /** Appends a batch. `result` is complete when `whenAnswered` resolves. */
   add(name: string, records: Uint8Array, result: PartitionResult): void {
     const { service, unstored } = this.#call;
     const sent = unstored.sent(this.#receivedAt, name, result.index, records);
@@ -119,10 +119,11 @@ export class ProducedBatches implements BatchFormat<ProducedBatch, KafkaFault> {
     );
   }
 
-  answered(): Promise<void> {
+  /** Resolves with the result of `reply` once all batches have their answers. */
+  whenAnswered<Reply>(reply: () => Reply): Promise<Reply> {
     return new Promise((resolve) => {
-      this.#resolve = resolve;
-      if (this.#open === 0) resolve();
+      this.#resolve = () => resolve(reply());
+      if (this.#open === 0) this.#resolve();
     });
   }
 
