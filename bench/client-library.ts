@@ -10,56 +10,51 @@ import { appendForReading, type Stretch } from "./cluster-reads.ts";
 import { checked, medianOf, type Run, VALUE_BYTES } from "./cluster-run.ts";
 import { findNats, JetStreamCluster } from "./jetstream.ts";
 import { closedLoop, type Load, type Loop, Seen } from "./load.ts";
-import { type Row, row } from "./row.ts";
+import { inBlock, type Row, row } from "./row.ts";
 
-const NATS = "NATS";
-const AT_ONCE = [1, 16, 64, 256, 1024] as const;
-const WARM_UP_MS = 1_500;
+const [SHIPPED, SYNCED] = ["JetStream", "JetStream with fsync"];
+const AT_ONCE = [1, 16, 256, 1024] as const;
 
 export async function measureLibrary(run: Run): Promise<Row[]> {
   const { bed, isBeside } = run;
-  const other = isBeside ? await startJetStream(run) : null;
+  const tool = isBeside ? findNats() : null;
+  if (tool?.kind === "none") process.stderr.write(`without JetStream: ${tool.why}\n`);
   const { address } = await bed.cairn.leader();
   const client = bed.library.connect({ addresses: [address], credentials: bed.pems });
+  const others = new Map<string, JetStreamCluster>();
   const value = randomBytes(VALUE_BYTES);
-  const append = () => client.append([{ value }]);
-  const publisher = other?.publisher();
-  const publish = publisher === undefined ? null : () => publisher(value);
   try {
-    const warmUp: Loop = { inFlight: 64, warmUpMs: 0, measuredMs: WARM_UP_MS };
-    await appendLoop(append, warmUp);
-    if (publish !== null) await appendLoop(publish, warmUp);
+    if (tool?.kind === "tool")
+      for (const name of [SYNCED, SHIPPED])
+        others.set(name, await startJetStream(run, tool.program, name));
+    const own: Measure = (loop) => appendLoop(() => client.append([{ value }]), loop);
+    const peers = [...others].map(([name, other]): Peer => {
+      const publish = other.publisher();
+      return [name, (loop) => appendLoop(() => publish(value), loop)];
+    });
+    for (const inFlight of [64, 1])
+      for (const measure of [own, ...peers.map(([, each]) => each)])
+        await measure({ inFlight, warmUpMs: 0, measuredMs: run.warmUpMs / 2 });
     const rows: Row[] = [];
-    for (const atOnce of AT_ONCE) {
-      const what = `client.append, ${atOnce} at once`;
-      rows.push(
-        await inTurn(
-          run,
-          what,
-          (loop) => appendLoop(append, loop),
-          publish === null ? null : (loop) => appendLoop(publish, loop),
-          atOnce,
-        ),
-      );
-    }
-    rows.push(...(await measureReads(run, client, other)));
-    return rows;
+    for (const atOnce of AT_ONCE)
+      rows.push(...(await inTurn(run, `appends, ${atOnce} at once`, own, peers, atOnce)));
+    rows.push(...(await measureReads(run, client, others.get(SHIPPED) ?? null)));
+    return tool?.kind === "tool" ? inBlock("jetstream", rows, [`NATS ${tool.version}`]) : rows;
   } finally {
     client.close();
-    other?.killAll();
+    for (const other of others.values()) other.killAll();
   }
 }
 
-async function startJetStream({ bed, step }: Run): Promise<JetStreamCluster | null> {
-  const tool = findNats();
-  if (tool.kind === "none") {
-    process.stderr.write(`without ${NATS}: ${tool.why}\n`);
-    return null;
-  }
-  step(`starting ${NATS} ${tool.version}`);
+function startJetStream(
+  { bed, step }: Run,
+  program: string,
+  name: string,
+): Promise<JetStreamCluster> {
+  step(`starting ${name}`);
   const certificates = certificateFolder(bed.folder);
-  const folders = { data: path.join(bed.folder, "jetstream"), certificates };
-  return JetStreamCluster.start(tool.program, folders, bed.pems);
+  const setup = { data: path.join(bed.folder, name), certificates, isSynced: name === SYNCED };
+  return JetStreamCluster.start(program, setup, bed.pems);
 }
 
 export function appendLoop(append: () => Promise<unknown>, loop: Loop): Promise<Load> {
@@ -73,27 +68,26 @@ export function appendLoop(append: () => Promise<unknown>, loop: Loop): Promise<
 }
 
 type Measure = (loop: Loop) => Promise<Load>;
+type Peer = readonly [name: string, measure: Measure];
 
-/** Measures both systems in turn, once per round, and returns the medians. */
+/** Measures the systems in turn, once per round, and returns the medians: a row for each peer. */
 async function inTurn(
   { rounds, loop, step }: Run,
   what: string,
-  measure: Measure,
-  measureOther: Measure | null,
+  own: Measure,
+  peers: readonly Peer[],
   inFlight = 1,
-): Promise<Row> {
-  const [ours, theirs]: [Load[], Load[]] = [[], []];
-  for (let round = 0; round < rounds; round++) {
-    ours.push(checked(what, await measure(loop(inFlight))));
-    step(what);
-    if (measureOther !== null)
-      theirs.push(checked(`${what}: ${NATS}`, await measureOther(loop(inFlight))));
-    step(`${what}: ${NATS}`);
-  }
-  const perSecond = (load: Load) => load.perSecond;
-  const beside = theirs.length === 0 ? null : NATS;
-  const other = medianOf(theirs, perSecond);
-  return row("cluster", what, medianOf(ours, perSecond), "records/s", beside, other);
+): Promise<Row[]> {
+  const systems = [["Cairn", own] as const, ...peers];
+  const loads = systems.map((): Load[] => []);
+  for (let round = 0; round < rounds; round++)
+    for (const [nth, [name, measure]] of systems.entries()) {
+      loads[nth]?.push(checked(`${what}: ${name}`, await measure(loop(inFlight))));
+      step(`${what}: ${name}`);
+    }
+  const [ours = 0, ...theirs] = loads.map((each) => medianOf(each, ({ perSecond }) => perSecond));
+  if (peers.length === 0) return [row("cluster", what, ours, "/s")];
+  return peers.map(([name], nth) => row("cluster", what, ours, "/s", name, theirs[nth]));
 }
 
 async function measureReads(
@@ -107,11 +101,11 @@ async function measureReads(
     (loop) =>
       iterateLoop(async () => client.read({ from, limit }), limit, loop);
   const published = (await other?.records()) ?? 0;
-  const readOther: Measure | null =
-    other === null ? null : (loop) => iterateLoop(() => other.read(), published, loop);
+  const peers: Peer[] =
+    other === null ? [] : [[SHIPPED, (loop) => iterateLoop(() => other.read(), published, loop)]];
   return [
-    await inTurn(run, "client.read", iterate(inMemory), readOther),
-    await inTurn(run, "client.read, from files", iterate(inFiles), null),
+    ...(await inTurn(run, "records read", iterate(inMemory), peers)),
+    ...(await inTurn(run, "records read from files", iterate(inFiles), [])),
   ];
 }
 

@@ -47,11 +47,11 @@ import {
   streamLoop,
 } from "./load.ts";
 import type { Size } from "./row.ts";
-import { type Row, row } from "./row.ts";
+import { inBlock, type Row, row } from "./row.ts";
 import { compared, type Figure } from "./turns.ts";
 import { measureWatchers } from "./watchers.ts";
 
-const CONCURRENCIES = [1, 16, 64, 256] as const;
+const CONCURRENCIES = [1, 16, 256] as const;
 const LARGE_BYTES = 1024;
 const BATCHES_IN_FLIGHT = [16, 64] as const;
 const STREAMS = 64;
@@ -70,10 +70,10 @@ interface Part {
 /** In the order of the table. `--only` takes these names. */
 const PARTS = {
   disk: { steps: () => 1, measure: rawSyncs },
-  unary: { steps: ({ rounds }) => 2 * rounds * (CONCURRENCIES.length + 1), measure: unary },
+  unary: { steps: ({ rounds }) => 2 * rounds * CONCURRENCIES.length, measure: unary },
   stream: { isRepeated: true, steps: ({ rounds }) => 2 * rounds, measure: produceStreams },
   append: { isRepeated: true, steps: ({ rounds }) => 3 * rounds, measure: appendBatches },
-  client: { steps: ({ rounds }) => 2 * rounds * 7, measure: measureLibrary },
+  client: { steps: ({ rounds }) => 2 + 15 * rounds, measure: measureLibrary },
   consume: { isRepeated: true, steps: ({ rounds }) => 7 * rounds, measure: consume },
   read: { isRepeated: true, steps: ({ rounds }) => 3 * rounds, measure: readBatches },
   watchers: { steps: () => 1, measure: async () => measureWatchers() },
@@ -245,24 +245,26 @@ async function rawSyncs({ bed, loop, step }: Run): Promise<Row[]> {
 
 async function unary(run: Run): Promise<Row[]> {
   const rows: Row[] = [];
-  for (const inFlight of CONCURRENCIES) rows.push(...(await unaryAt(run, inFlight, VALUE_BYTES)));
-  rows.push(...(await unaryAt(run, 64, LARGE_BYTES)));
-  return rows;
+  for (const inFlight of CONCURRENCIES) rows.push(...(await unaryAt(run, inFlight)));
+  return besideEtcd("etcd", rows, run.bed);
+}
+
+function besideEtcd(block: string, rows: Row[], { etcd, etcdVersion }: Bed): Row[] {
+  return etcd instanceof EtcdCluster ? inBlock(block, rows, [`${ETCD} ${etcdVersion}`]) : rows;
 }
 
 /** Measures a load on each system in turn, once per round, and returns the medians. */
-async function unaryAt(run: Run, inFlight: number, bytes: number): Promise<Row[]> {
+async function unaryAt(run: Run, inFlight: number): Promise<Row[]> {
   const loop = run.loop(inFlight);
   const ours: Sample[] = [];
   const theirs: Sample[] = [];
-  const size = bytes === VALUE_BYTES ? "" : `, ${bytes} B`;
-  const what = `Produce, ${inFlight} in flight${size}`;
+  const what = `appends, ${inFlight} in flight`;
   for (let round = 0; round < run.rounds; round++) {
     const { bed, step } = run;
-    const produced = await onLeader(bed, (client) => produceLoop(client, loop, bytes));
+    const produced = await onLeader(bed, (client) => produceLoop(client, loop, VALUE_BYTES));
     ours.push(checked(what, produced));
     step(what);
-    const put = await onEtcd(bed, (client) => putLoop(client, loop, bytes));
+    const put = await onEtcd(bed, (client) => putLoop(client, loop, VALUE_BYTES));
     if (put !== null) theirs.push(checked("etcd's Put", put));
     step(`${what}: etcd`);
   }
@@ -270,10 +272,9 @@ async function unaryAt(run: Run, inFlight: number, bytes: number): Promise<Row[]
   const of = (name: string, unit: string, value: (sample: Sample) => number) =>
     row("cluster", name, medianOf(ours, value), unit, beside, medianOf(theirs, value));
   return [
-    of(what, "1/s", ({ perSecond }) => perSecond),
-    of(`${what}, p50`, "ms", ({ p50 }) => p50),
-    of(`${what}, p99`, "ms", ({ p99 }) => p99),
-    of(`${what}, CPU of 3`, "us/call", ({ cpuMicros }) => cpuMicros),
+    of(what, "/s", ({ perSecond }) => perSecond),
+    of(`${what}: p99`, "ms", ({ p99 }) => p99),
+    of(`${what}: the servers' CPU`, "µs", ({ cpuMicros }) => cpuMicros),
   ];
 }
 
@@ -361,7 +362,7 @@ async function failover(run: Run): Promise<Row[]> {
       rows.push(row("cluster", what, quantile(ours, share), "ms", beside, quantile(theirs, share)));
     }
   }
-  return rows;
+  return besideEtcd("failover", rows, bed);
 }
 
 /** How long no append succeeded after each failure of the leader, ascending. */

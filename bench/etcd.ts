@@ -1,5 +1,4 @@
 // Three members of etcd on loopback with mutual TLS, for a comparison in the same run.
-// scripts/ci-tools unpacks Debian's program without installing it.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, openSync } from "node:fs";
@@ -10,16 +9,15 @@ import { findFreePorts } from "../src/adapters/sockets/free-ports.ts";
 import { certificateFiles } from "../src/agent/security/certificate-files.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS } from "../src/cli/dev/local-cluster.ts";
 import { call, openChannel, type Pems } from "./load.ts";
-import { findProgram, type Tool } from "./programs.ts";
+import { buildPeer, type Tool } from "./programs.ts";
 
 export const PUT = "/etcdserverpb.KV/Put";
 export const RANGE = "/etcdserverpb.KV/Range";
 const STATUS = "/etcdserverpb.Maintenance/Status";
-const KNOWN_VERSION = /^etcd Version: (3\.\d+\.\d+)/m;
 const START_MS_MAX = 20_000;
 
 export function findEtcd(): Tool {
-  return findProgram("etcd-server", "etcd", KNOWN_VERSION);
+  return buildPeer("etcd", "go.etcd.io/etcd/server/v3");
 }
 
 interface Member {

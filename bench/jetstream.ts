@@ -1,6 +1,6 @@
 // Three servers of NATS JetStream on loopback with mutual TLS, for a comparison in the same run.
-// The stream has three replicas in files. JetStream does not sync a message before it acknowledges
-// it; it syncs its files every two minutes.
+// The stream has three replicas in files. As shipped, JetStream acknowledges a message without an
+// fsync, and syncs its files every two minutes.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, openSync, writeFileSync } from "node:fs";
@@ -20,19 +20,21 @@ import { findFreePorts } from "../src/adapters/sockets/free-ports.ts";
 import { certificateFiles } from "../src/agent/security/certificate-files.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS } from "../src/cli/dev/local-cluster.ts";
 import type { Pems } from "./load.ts";
-import { findProgram, type Tool } from "./programs.ts";
+import { buildPeer, type Tool } from "./programs.ts";
 
 const STREAM = "BENCH";
 const SUBJECT = "bench.records";
 const START_MS_MAX = 20_000;
 
 export function findNats(): Tool {
-  return findProgram("nats-server", "nats-server", /^nats-server: v(\S+)/m);
+  return buildPeer("nats-server", "github.com/nats-io/nats-server/v2");
 }
 
-interface Folders {
+interface JetStreamSetup {
   readonly data: string;
   readonly certificates: string;
+  /** Whether each message is fsynced before its acknowledgement. */
+  readonly isSynced?: boolean;
 }
 
 export class JetStreamCluster {
@@ -49,14 +51,18 @@ export class JetStreamCluster {
    * `certificates` is the folder of a local Cairn cluster, whose members' certificates are used
    * here, too.
    */
-  static async start(program: string, folders: Folders, pems: Pems): Promise<JetStreamCluster> {
+  static async start(
+    program: string,
+    setup: JetStreamSetup,
+    pems: Pems,
+  ): Promise<JetStreamCluster> {
     const ports = await findFreePorts(2 * LOCAL_MEMBERS.length);
     const [clients, routes] = [ports.slice(0, LOCAL_MEMBERS.length), ports.slice(-3)];
     const children = LOCAL_MEMBERS.map((name, at) => {
-      const folder = path.join(folders.data, name);
+      const folder = path.join(setup.data, name);
       mkdirSync(folder, { recursive: true });
       const file = path.join(folder, "nats.conf");
-      writeFileSync(file, configOf(name, folders, clients[at] ?? 0, routes[at] ?? 0, routes));
+      writeFileSync(file, configOf(name, setup, clients[at] ?? 0, routes[at] ?? 0, routes));
       const log = openSync(path.join(folder, "nats.log"), "a");
       return spawn(program, ["-c", file], { stdio: ["ignore", log, log] });
     });
@@ -146,7 +152,7 @@ async function createStream(servers: readonly string[], tls: TlsOptions): Promis
 
 function configOf(
   name: string,
-  { data, certificates }: Folders,
+  { data, certificates, isSynced }: JetStreamSetup,
   port: number,
   routePort: number,
   routes: readonly number[],
@@ -155,12 +161,13 @@ function configOf(
   const { cert: ca } = certificateFiles(certificates, "ca");
   const files = `cert_file: "${cert}", key_file: "${key}", ca_file: "${ca}"`;
   const tls = `tls { ${files}, verify: true, timeout: 5 }`;
+  const sync = isSynced ? ", sync_interval: always" : "";
   const urls = routes.map((route) => `nats-route://${LOCAL_HOST}:${route}`).join(", ");
   return `
 server_name: ${name}
 listen: "${LOCAL_HOST}:${port}"
 ${tls}
-jetstream { store_dir: "${path.join(data, name)}", max_file_store: 20G }
+jetstream { store_dir: "${path.join(data, name)}", max_file_store: 20G${sync} }
 cluster { name: bench, listen: "${LOCAL_HOST}:${routePort}", ${tls}, routes: [ ${urls} ] }
 `;
 }

@@ -5,7 +5,7 @@ import { readdirSync, statSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { projectFile } from "../../src/adapters/project-files.ts";
-import { type Row, row, type Size } from "../row.ts";
+import { inBlock, type Row, row, type Size } from "../row.ts";
 import { LineCluster, type LineMember, until } from "./members.ts";
 
 /** As many rows of 1 KiB as fit into the largest snapshot. */
@@ -23,6 +23,9 @@ export async function measureLargeMachine(size: Size): Promise<Row[]> {
   const present = cluster.members.filter((member) => member !== absent);
   const rows: Row[] = [];
 
+  const addCell = (what: string, column: string, value: number): void =>
+    void rows.push({ ...row("machine", what, value, ""), column });
+
   const findTerm = async () => {
     const leader = await cluster.leader(present);
     await leader.ask("rows");
@@ -34,21 +37,12 @@ export async function measureLargeMachine(size: Size): Promise<Row[]> {
     const seconds = (performance.now() - began) / 1000;
     const costs = await Promise.all(members.map((member) => member.ask("cost")));
     const most = (nth: number) => Math.max(...costs.map((cost) => Number(cost.split(" ")[nth])));
-    rows.push(
-      row("machine", `${what}: time`, seconds, "s"),
-      row("machine", `${what}: longest step`, most(0), "ms"),
-      row(
-        "machine",
-        `${what}: memory`,
-        most(1) / 2 ** 20,
-        "MiB",
-        "the state",
-        stateBytes / 2 ** 20,
-      ),
-    );
+    addCell(what, "seconds", seconds);
+    addCell(what, "longest step, ms", most(0));
+    addCell(what, "memory, times the state", most(1) / stateBytes);
   }
   const countElections = async (what: string, before: number) =>
-    rows.push(row("machine", `${what}: elections`, (await findTerm()) - before, "terms"));
+    addCell(what, "elections", (await findTerm()) - before);
 
   await absent.kill();
   await first.ask(`grow ${rowCount}`);
@@ -79,7 +73,7 @@ export async function measureLargeMachine(size: Size): Promise<Row[]> {
   });
   await countElections("catch up", term);
   if (largestCheckpoint(absent) < stateBytes) throw new Error("the third member got no snapshot");
-  return rows;
+  return inBlock("large", rows);
 }
 
 function largestCheckpoint({ folder }: LineMember): number {

@@ -2,12 +2,10 @@
 // BoltDB, in turns. Both fsync, neither has TLS, and commands have 16 bytes. Callers run in the leader's
 // process, except where Cairn's run in a follower's, which hashicorp/raft does not offer.
 
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { projectFile } from "../../src/adapters/project-files.ts";
-import { type Row, row, type Size } from "../row.ts";
+import { buildPeer } from "../programs.ts";
+import { inBlock, type Row, row, type Size } from "../row.ts";
 import { measureLargeMachine } from "./large-machine.ts";
 import { LineCluster, type LineMember } from "./members.ts";
 
@@ -25,6 +23,7 @@ const LOADS = [
 ] as const;
 const WARM_UP = ["command 1 3000", "command 256 2000", "read 1 2000", "read 256 500"];
 const ROUND_MS = 500;
+const PEER = "hashicorp/raft";
 
 export async function runMachineBench(size: Size, only: readonly string[] | null): Promise<Row[]> {
   const rows: Row[] = [];
@@ -36,24 +35,12 @@ export async function runMachineBench(size: Size, only: readonly string[] | null
   return rows;
 }
 
-/** Returns the program and its name. */
-function buildPeer(): [string, string] {
-  const [cwd, program] = [
-    fileURLToPath(projectFile("bench/machine/hashicorp")),
-    fileURLToPath(projectFile("dist/bench/machine/peer")),
-  ];
-  execFileSync("go", ["build", "-o", program], { cwd, stdio: "inherit" });
-  const version = /hashicorp\/raft v(\S+)/.exec(
-    readFileSync(path.join(cwd, "go.mod"), "utf8"),
-  )?.[1];
-  return [program, `hashicorp/raft ${version}`];
-}
-
 async function measureCalls(size: Size): Promise<Row[]> {
-  const [peerProgram, peerName] = buildPeer();
+  const tool = buildPeer("hashicorp", "github.com/hashicorp/raft", ".");
+  if (tool.kind === "none") throw new Error(tool.why);
   const program = fileURLToPath(projectFile("dist/bench/machine/counter-member.js"));
   await using cairn = await LineCluster.start(process.execPath, program);
-  await using peer = await LineCluster.start(peerProgram);
+  await using peer = await LineCluster.start(tool.program);
   const [leader, peerLeader] = [await cairn.leader(), await peer.leader()];
   const members = { leader, follower: cairn.members.find((each) => each !== leader) as LineMember };
   for (const load of WARM_UP)
@@ -66,7 +53,7 @@ async function measureCalls(size: Size): Promise<Row[]> {
     const rounds: Row[] = [];
     for (let left = size === "quick" ? 3 : 7; left > 0; left--)
       rounds.push(
-        row("machine", name, await rate(members[place]), "/s", peerName, await rate(peerLeader)),
+        row("machine", name, await rate(members[place]), "/s", PEER, await rate(peerLeader)),
       );
     const ratios = rounds
       .sort((a, b) => Number(a.ratio) - Number(b.ratio))
@@ -76,5 +63,5 @@ async function measureCalls(size: Size): Promise<Row[]> {
       ratioRange: [Math.min(...ratios), Math.max(...ratios)],
     });
   }
-  return rows;
+  return inBlock("calls", rows, [`${PEER} ${tool.version}`]);
 }
