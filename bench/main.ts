@@ -33,7 +33,7 @@ function sized(bench: SmallBench): Bench {
 
 const BENCHES: Readonly<Record<string, Listed>> = {
   cluster: {
-    what: "three real agents, mTLS, fsync before every acknowledgement, beside etcd and NATS",
+    what: "three real agents, mTLS, fsync before every acknowledgement, beside etcd and NATS; needs Go",
     load: async () => (await import("./cluster.ts")).runClusterBench,
     hasLong: true,
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
@@ -64,6 +64,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
   uses: {
     what: "every feature through every interface, beside a floor or a peer; needs Linux and kcat",
     load: async () => (await import("./uses/uses.ts")).runUsesBench,
+    hasLong: true,
     parts: async () => (await import("./uses/uses.ts")).USES_PARTS,
   },
   counts: {

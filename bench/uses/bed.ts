@@ -6,8 +6,11 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { Kafka, type KafkaConfig, logLevel, type Producer, type ProducerConfig } from "kafkajs";
+import type * as SimLibrary from "../../sim/sim.ts";
 import type * as ClientLibrary from "../../src/exports/client.ts";
 import type * as NodeLibrary from "../../src/exports/node.ts";
+import type * as RaftLibrary from "../../src/exports/raft.ts";
+import type * as TestingLibrary from "../../src/exports/testing.ts";
 import { commandOf, freeAddresses } from "../kafka/brokers.ts";
 import type { Cost } from "./costs.ts";
 import { drawOrders } from "./orders.ts";
@@ -24,6 +27,14 @@ export type Uses = Readonly<Record<string, Use>>;
 export type Client = ClientLibrary.CairnClient;
 export type ClientOptions = Partial<Parameters<typeof ClientLibrary.connect>[0]>;
 type TopicOptions = NonNullable<Parameters<Client["createTopic"]>[1]>;
+
+interface Libraries {
+  readonly client: typeof ClientLibrary;
+  readonly node: typeof NodeLibrary;
+  readonly raft: typeof RaftLibrary;
+  readonly sim: typeof SimLibrary;
+  readonly testing: typeof TestingLibrary;
+}
 
 export interface Endpoints extends Server {
   readonly address: string;
@@ -55,6 +66,9 @@ export interface BedOptions {
   readonly recordBytes: number;
   /** Multiplies the loads. */
   readonly scale: number;
+  /** The records of a log that is backed up, if they came in batches, and if they came one at a time. */
+  readonly backupBytes: number;
+  readonly singlesBytes: number;
 }
 
 const ORDERS = 1000;
@@ -91,13 +105,18 @@ export class Bed {
 
   constructor(options: BedOptions) {
     this.options = options;
-    this.count = Math.ceil(this.scaled(BULK_BYTES / options.recordBytes) / ORDERS) * ORDERS;
+    this.count = this.countRecords(this.scaled(BULK_BYTES));
     this.batch = options.recordBytes > 1000 ? 100 : 1000;
     this.#texts = drawOrders(options.seed, ORDERS, options.recordBytes);
   }
 
   scaled(count: number): number {
     return Math.ceil(count * this.options.scale);
+  }
+
+  /** How many records have this many bytes, in whole thousands. */
+  countRecords(bytes: number): number {
+    return Math.ceil(bytes / this.options.recordBytes / ORDERS) * ORDERS;
   }
 
   once<Made>(name: string, make: () => Made): Made {
@@ -138,12 +157,12 @@ export class Bed {
     });
   }
 
-  /** A file with the records of a bulk load. */
-  file(kind: FileKind = "lines"): string {
-    return this.once(kind, () => {
+  /** A file with records. By default it has a bulk load. */
+  file(kind: FileKind = "lines", count: number = this.count): string {
+    return this.once(`${kind} ${count}`, () => {
       const block = this.#texts.map((text, nth) => `${LINES[kind](text, nth)}\n`).join("");
       const file = this.newPath();
-      for (let at = 0; at < this.count; at += ORDERS) appendFileSync(file, block);
+      for (let at = 0; at < count; at += ORDERS) appendFileSync(file, block);
       return file;
     });
   }
@@ -152,9 +171,7 @@ export class Bed {
     return [process.execPath, commandOf(this.options.build), ...words];
   }
 
-  load(name: "client"): Promise<typeof ClientLibrary>;
-  load(name: "node"): Promise<typeof NodeLibrary>;
-  load(name: string): Promise<unknown> {
+  load<Name extends keyof Libraries>(name: Name): Promise<Libraries[Name]> {
     return import(path.join(this.options.build, `dist/bundle/library/${name}.js`));
   }
 

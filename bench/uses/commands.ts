@@ -45,12 +45,12 @@ function producing(command: Command, kind: FileKind = "lines"): Use["measure"] {
   return async (bed) => {
     const [agent, input] = [await bed.agent(), bed.file(kind)];
     const topic = await bed.createTopic({ partitions: kind === "lines" ? 1 : 12 });
-    const load = { calls: 2, records: bed.count };
+    const load = { calls: 1, records: bed.count };
     const cost = await measure([agent], load, () => run(command(bed, agent, topic), { input }));
     const { partitions } = await agent.client.describeTopic(topic);
     assert.equal(
       partitions.reduce((sum, { endOffset }) => sum + endOffset, 0),
-      3 * bed.count,
+      2 * bed.count,
     );
     return cost;
   };
@@ -59,7 +59,7 @@ function producing(command: Command, kind: FileKind = "lines"): Use["measure"] {
 function consuming(command: Command, filling: Filling = {}, count?: number): Use["measure"] {
   return async (bed) => {
     const [agent, topic, output] = [await bed.agent(), await bed.filled(filling), bed.newPath()];
-    const load = { calls: count === undefined ? 2 : 6, records: count ?? bed.count };
+    const load = { calls: count === undefined ? 1 : 3, records: count ?? bed.count };
     const cost = await measure([agent], load, () => run(command(bed, agent, topic), { output }));
     assert.equal(Number(await run(["wc", "-l"], { input: output })), load.records);
     rmSync(output);
@@ -71,7 +71,7 @@ function consumingInGroup(command: Command): Use["measure"] {
   return consuming(command, { count: 2 * GROUP_RECORDS }, GROUP_RECORDS);
 }
 
-function short(command: Command, calls = 9): Use["measure"] {
+function short(command: Command, calls = 6): Use["measure"] {
   return async (bed) => {
     const [agent, topic] = [await bed.agent(), await bed.filled()];
     return measure([agent], { calls }, () => run(command(bed, agent, topic)));
@@ -155,11 +155,11 @@ export const COMMAND_USES: Uses = {
       cairnOn("consume", "-g", bed.newName(), "--count", `${GROUP_RECORDS}`)(bed, ...rest),
     ),
   ),
-  "kcat-tail": perCall(null, short(kcatOn("-C", ...QUICK_END, "-o", "-10"), 30)),
+  "kcat-tail": perCall(null, short(kcatOn("-C", ...QUICK_END, "-o", "-10"), 15)),
   tail: perCall("kcat-tail", short(cairnOn("tail"))),
   "empty-node": perCall(
     null,
-    short(() => [process.execPath, "-e", "0"], 30),
+    short(() => [process.execPath, "-e", "0"], 15),
   ),
   "topics-list": perCall(
     "empty-node",

@@ -31,7 +31,7 @@ const MICROS_PER_TICK = 10_000;
 /** A server is quiet if it uses less CPU than this between two looks. */
 const QUIET_MICROS = 1500;
 const LOOK_MS = 60;
-const LOOKS_MAX = 40;
+const SETTLE_MS_MAX = 2400;
 
 function readThreadMicros(file: string): number {
   try {
@@ -56,9 +56,12 @@ function readOwnMicros(): number {
 }
 
 /** Waits until the servers are quiet, and returns their CPU time. */
-async function settle(servers: readonly Running[]): Promise<number> {
+export async function settle(
+  servers: readonly Running[],
+  msMax: number = SETTLE_MS_MAX,
+): Promise<number> {
   let now = readCpuMicros(servers);
-  for (let left = servers.length > 0 ? LOOKS_MAX : 0; left > 0; left--) {
+  for (let left = servers.length > 0 ? msMax / LOOK_MS : 0; left > 0; left--) {
     await sleep(LOOK_MS);
     const before = now;
     now = readCpuMicros(servers);

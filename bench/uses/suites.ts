@@ -4,13 +4,16 @@
 import { describeError } from "../../src/core/base/failure.ts";
 import { APPEND_USES, EMBEDDED_USES } from "./appends.ts";
 import { Bed, type Use, type Uses } from "./bed.ts";
+import { CHECK_USES } from "./checks.ts";
 import { COMMAND_USES } from "./commands.ts";
 import type { Cost } from "./costs.ts";
+import { FAILURE_USES } from "./failures.ts";
 import { LOG_V1_USES } from "./log-v1.ts";
+import { MACHINE_USES } from "./machines.ts";
 import { READ_USES } from "./reads.ts";
 import { REST_USES } from "./rest.ts";
 import { SECURED_USES } from "./secured.ts";
-import { listStorageUses } from "./storage.ts";
+import { listBackupUses, listDumpUses } from "./storage.ts";
 import { WORKER_USES } from "./workers.ts";
 
 export type Outcome = { readonly name: string } & (
@@ -26,10 +29,18 @@ export const SUITES: Readonly<Record<string, Uses>> = {
   reads: READ_USES,
   workers: WORKER_USES,
   secured: SECURED_USES,
-  storage: listStorageUses(false),
-  singles: listStorageUses(true),
+  backups: listBackupUses(false),
+  "backups-singles": listBackupUses(true),
+  dumps: listDumpUses(false),
+  "dumps-singles": listDumpUses(true),
   embedded: EMBEDDED_USES,
+  machines: MACHINE_USES,
+  checks: CHECK_USES,
+  failures: FAILURE_USES,
 };
+
+/** COMPAT 0.8: it lacks the features of these suites, so `--against` leaves them out for the other build. */
+export const NEW_SUITES: readonly string[] = ["machines", "checks", "failures"];
 
 export const USES: Uses = Object.assign({}, ...Object.values(SUITES));
 

@@ -6,14 +6,14 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { quantile } from "../kafka/report.ts";
-import { type Row, readable, row, type Size } from "../row.ts";
-import { buildsOf, type Figure, inTurns, type TurnFlags } from "../turns.ts";
+import { readVersion } from "../pages.ts";
+import { inBlock, type Row, readable, row, type Size } from "../row.ts";
+import { buildsOf, type TurnFlags } from "../turns.ts";
 import type { BedOptions, Use } from "./bed.ts";
 import type { Cost } from "./costs.ts";
-import { type Outcome, SUITES, USES } from "./suites.ts";
+import { NEW_SUITES, type Outcome, SUITES, USES } from "./suites.ts";
 
 export interface UsesFlags extends TurnFlags {
-  readonly json?: boolean;
   readonly seed?: string;
   readonly recordBytes?: number;
 }
@@ -21,41 +21,61 @@ export interface UsesFlags extends TurnFlags {
 export const USES_PARTS: readonly string[] = [...Object.keys(SUITES), ...Object.keys(USES)];
 
 const RECORD_BYTES = [200, 5000];
-const QUICK_SCALE = 0.2;
+const LOADS = {
+  quick: { scale: 0.02, backupBytes: 5e6, singlesBytes: 1e6 },
+  usual: { scale: 0.25, backupBytes: 1e9, singlesBytes: 1e8 },
+  long: { scale: 1, backupBytes: 1e9, singlesBytes: 1e9 },
+} as const;
+
+/** The medians of a use. */
+interface Line {
+  readonly name: string;
+  readonly bytes: number;
+  readonly cost: Cost;
+  readonly floor: Cost | null;
+  /** In the other build. */
+  readonly other: Cost | null;
+}
 
 const getUse = (name: string): Use => USES[name] as Use;
 const sumCpu = ({ client, server }: Cost): number => client + server;
+const formatName = (name: string): string => `${name}${getUse(name).per === "call" ? "†" : ""}`;
 
+/** The other build of `--against` gets only the first size of records. */
 export async function runUsesBench(
   size: Size,
   only: readonly string[] | null,
-  { json, against, rounds = 1, seed = String(Date.now()), recordBytes }: UsesFlags,
+  { against, rounds = 1, seed = String(Date.now()), recordBytes }: UsesFlags,
 ): Promise<Row[]> {
   const builds = buildsOf(against);
-  const plan = planSuites(only);
-  const scale = size === "quick" ? QUICK_SCALE : 1;
-  const rows: Row[] = [];
-  process.stderr.write(`the records are drawn from --seed ${seed}\n`);
-  if (!json && against === undefined) process.stdout.write(HEAD);
-  for (const bytes of recordBytes === undefined ? RECORD_BYTES : [recordBytes]) {
-    const options = { build: builds[0] as string, seed, scale, recordBytes: bytes };
-    for (const names of plan) {
-      if (against !== undefined)
-        rows.push(...(await compareBuilds(builds, rounds, options, names)));
-      else rows.push(...(await reportSuite(options, names, rounds, json === true)));
+  const sizes = recordBytes === undefined ? RECORD_BYTES : [recordBytes];
+  const lines: Line[] = [];
+  process.stderr.write(`the records are drawn from --seed ${seed}\n${HEAD}`);
+  for (const bytes of sizes) {
+    const options = { ...LOADS[size], seed, recordBytes: bytes };
+    for (const [nth, [suite, names]] of planSuites(only).entries()) {
+      const isCompared = bytes === sizes[0] && !NEW_SUITES.includes(suite);
+      const measured = isCompared ? builds : builds.slice(0, 1);
+      const began = performance.now();
+      const found = await measureSuite(options, measured, names, rounds, nth % 2 === 1);
+      const seconds = Math.round((performance.now() - began) / 1000);
+      process.stderr.write(`${found.map(formatLine).join("")}(${suite}: ${seconds} s)\n`);
+      lines.push(...found);
     }
   }
-  return rows;
+  const otherName = builds[1] === undefined ? "" : readVersion(builds[1]);
+  const rows = lines.flatMap((line) => toCells(line, line.bytes === sizes[0], otherName));
+  return only === null ? inBlock("all", rows) : rows;
 }
 
-/** Returns the names of the chosen uses, for each suite. */
-function planSuites(only: readonly string[] | null): string[][] {
+/** Returns each suite with the names of its chosen uses. */
+function planSuites(only: readonly string[] | null): [suite: string, names: string[]][] {
   return Object.entries(SUITES).flatMap(([suite, uses]) => {
     const chosen = Object.entries(uses).filter(([name, { floor }]) => {
       const isInSuite = floor !== null && (only?.includes(suite) ?? true);
       return isInSuite || only?.includes(name);
     });
-    return chosen.length === 0 ? [] : [chosen.map(([name]) => name)];
+    return chosen.length === 0 ? [] : [[suite, chosen.map(([name]) => name)]];
   });
 }
 
@@ -79,38 +99,30 @@ async function runSuite(options: BedOptions, names: readonly string[]): Promise<
   return costs;
 }
 
-function compareBuilds(
+/**
+ * Measures each use just after its floor. Both builds also run the floors, which warm a node up. Their
+ * order changes from round to round, and from suite to suite.
+ */
+async function measureSuite(
+  options: Omit<BedOptions, "build">,
   builds: readonly string[],
-  rounds: number,
-  options: BedOptions,
-  names: readonly string[],
-): Promise<Row[]> {
-  process.stderr.write(`${options.recordBytes} bytes: ${names.join(" ")}\n`);
-  return inTurns("uses", builds, rounds, async (build) =>
-    [...(await runSuite({ ...options, build }, names))].map(
-      ([name, cost]): Figure => [`${name}, ${options.recordBytes} bytes: CPU`, sumCpu(cost), "µs"],
-    ),
-  );
-}
-
-/** Measures each use just after its floor. Prints the medians of the rounds, or returns them as rows. */
-async function reportSuite(
-  options: BedOptions,
   names: readonly string[],
   rounds: number,
-  isJson: boolean,
-): Promise<Row[]> {
-  const withFloors = new Set(names.flatMap((name) => [getUse(name).floor ?? name, name]));
-  const readings: Map<string, Cost>[] = [];
-  while (readings.length < rounds) readings.push(await runSuite(options, [...withFloors]));
-  const lines = names.flatMap((name) => {
-    const cost = findMedians(readings, name);
-    const floor = findMedians(readings, getUse(name).floor ?? "");
-    return cost === null ? [] : [{ name, bytes: options.recordBytes, cost, floor }];
+  isOtherFirst: boolean,
+): Promise<Line[]> {
+  const withFloors = [...new Set(names.flatMap((name) => [getUse(name).floor ?? name, name]))];
+  const readings = builds.map((): Map<string, Cost>[] => []);
+  const order = isOtherFirst ? [...builds.entries()].reverse() : [...builds.entries()];
+  for (let round = 0; round < rounds; round++, order.reverse())
+    for (const [at, build] of order)
+      readings[at]?.push(await runSuite({ ...options, build }, withFloors));
+  const [own = [], others = []] = readings;
+  return names.flatMap((name) => {
+    const cost = findMedians(own, name);
+    const floor = findMedians(own, getUse(name).floor ?? "");
+    const other = findMedians(others, name);
+    return cost === null ? [] : [{ name, bytes: options.recordBytes, cost, floor, other }];
   });
-  if (isJson) return lines.flatMap(toRows);
-  process.stdout.write(lines.map(formatLine).join(""));
-  return [];
 }
 
 function findMedians(readings: readonly Map<string, Cost>[], name: string): Cost | null {
@@ -125,47 +137,43 @@ function findMedians(readings: readonly Map<string, Cost>[], name: string): Cost
   return { client, server, wall, slowestMs: median("slowestMs") };
 }
 
-interface Line {
-  readonly name: string;
-  readonly bytes: number;
-  readonly cost: Cost;
-  readonly floor: Cost | null;
-}
-
 const align = (title: string, cells: readonly string[], last: string): string =>
   `${title.padEnd(36)}${cells.map((cell) => cell.padStart(9)).join("")}  ${last}\n`;
 
 const HEAD: string =
   "CPU and wall time are in µs for a record, or for a call (†). The slowest call is in ms.\n" +
-  "The ratio divides the CPU of client and server by that of the floor, which the last column names.\n" +
+  "The CPU of client and server is divided by that of the floor, and by that of the other build.\n" +
   align(
     "use, bytes",
-    ["client", "server", "wall", "slowest", "fl. CPU", "fl. wall", "ratio"],
+    ["client", "server", "wall", "slowest", "fl. CPU", "x floor", "x other"],
     "floor",
   );
 
-function formatLine({ name, bytes, cost, floor }: Line): string {
-  const { per, floor: floorName } = getUse(name);
-  const own = [cost.client, cost.server, cost.wall, cost.slowestMs];
-  const beside = floor === null ? [] : [sumCpu(floor), floor.wall, sumCpu(cost) / sumCpu(floor)];
-  const title = `${name}${per === "call" ? "†" : ""}, ${bytes}`;
-  return align(title, [...own, ...beside].map(readable), floorName ?? "");
+function formatLine({ name, bytes, cost, floor, other }: Line): string {
+  const own = [cost.client, cost.server, cost.wall, cost.slowestMs].map(readable);
+  const divide = (by: Cost | null): string => (by ? readable(sumCpu(cost) / sumCpu(by)) : "");
+  const beside = [floor ? readable(sumCpu(floor)) : "", divide(floor), divide(other)];
+  return align(`${formatName(name)}, ${bytes}`, [...own, ...beside], getUse(name).floor ?? "");
 }
 
-function toRows({ name, bytes, cost, floor }: Line): Row[] {
-  const { per, floor: floorName } = getUse(name);
-  const make = (what: string, unit: string, read: (each: Cost) => number): Row =>
-    row(
-      "uses",
-      `${name}, ${bytes} bytes: ${what}`,
-      read(cost),
-      unit,
-      floorName,
-      floor && read(floor),
-    );
+/** Returns the use's cells in the manual's table. A further size of records adds only its ratio. */
+function toCells(
+  { name, bytes, cost, floor, other }: Line,
+  isFirst: boolean,
+  otherName: string,
+): Row[] {
+  const what = `\`${formatName(name)}\` (${getUse(name).floor ?? "a floor"})`;
+  const cell = (column: string, value: number): Row => ({
+    ...row("uses", what, Number(value.toPrecision(2)), ""),
+    column,
+  });
+  const divide = (column: string, by: Cost | null): Row[] =>
+    by === null ? [] : [cell(column, sumCpu(cost) / sumCpu(by))];
+  if (!isFirst) return divide(`times the floor, ${bytes} bytes`, floor);
   return [
-    make("CPU", `µs a ${per}`, sumCpu),
-    make("wall time", `µs a ${per}`, ({ wall }) => wall),
-    make("slowest call", "ms", ({ slowestMs }) => slowestMs),
+    cell("CPU, µs", sumCpu(cost)),
+    cell("wall time, µs", cost.wall),
+    ...divide("CPU, times the floor", floor),
+    ...divide(`times ${otherName}`, other),
   ];
 }

@@ -11,10 +11,10 @@ import { type Pass, passing } from "./reads.ts";
 type Handler = Parameters<ReturnType<Client["group"]>["work"]>[1];
 
 const many = (bed: Bed): Filling => ({ partitions: 12, count: Math.ceil(bed.count / 3) });
-const few = (bed: Bed): Filling => ({ partitions: 12, count: bed.scaled(1500) });
+export const few = (bed: Bed): Filling => ({ partitions: 12, count: bed.scaled(1500) });
 const nothing = (): undefined => undefined;
 /** Nearly all handlers wait for something. */
-const waitBriefly = (): Promise<void> => sleep(1);
+export const waitBriefly = (): Promise<void> => sleep(1);
 
 function working(options: WorkOptions, handle: (...given: never[]) => unknown = nothing): Pass {
   return (bed, client, topic, count) => {
@@ -33,7 +33,7 @@ function working(options: WorkOptions, handle: (...given: never[]) => unknown = 
   };
 }
 
-function consumingWithKafkajs(handle: () => unknown = nothing): Pass {
+export function consumingWithKafkajs(handle: () => unknown = nothing): Pass {
   return async (bed, _, topic, count) => {
     const consumer = (await bed.kafka()).consumer({ groupId: bed.newName(), maxWaitTimeInMs: 20 });
     await consumer.subscribe({ topic, fromBeginning: true });
