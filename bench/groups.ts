@@ -20,18 +20,19 @@ import { groupsAnswer } from "../src/core/node/requests/group-reads.ts";
 import { topicMetrics } from "../src/core/node/topic-metrics.ts";
 import { State } from "../src/core/state/state.ts";
 import { type Row, row } from "./row.ts";
-import { checkpointStepMs, StepTimer } from "./steps.ts";
+import { checkpointStepMs, StepTimer, withLongestInBlock } from "./steps.ts";
 
 const PARTITIONS = 100;
 
 export async function runGroupsBench(quick: boolean): Promise<readonly Row[]> {
-  return [
+  const rows = [
     ...measureAssignment(200, 1000, 1),
     ...measureAssignment(200, 1000, 10),
     ...measureAssignment(200, 10, 1000),
     ...(quick ? [] : measureAssignment(1000, 1000, 200)),
     ...measureGroups(quick ? 1000 : CLUSTER_SETTINGS["groups-max"].standard),
   ];
+  return withLongestInBlock("steps", rows);
 }
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, nth) => nth);

@@ -28,14 +28,15 @@ import { State } from "../src/core/state/state.ts";
 import { runFullTables } from "./ageing/full-tables.ts";
 import { runMonth } from "./ageing/month.ts";
 import { type Row, row, type Size } from "./row.ts";
-import { checkpointStepMs, StepTimer } from "./steps.ts";
+import { checkpointStepMs, StepTimer, withLongestInBlock } from "./steps.ts";
 
 const RECORD = draftOf([{ value: Uint8Array.of(1) }], 0 as WallMs);
 const REPEATS = 100;
 
 export const STATE_PARTS = {
   month: runMonth,
-  tables: runFullTables,
+  tables: (isQuick: boolean): readonly Row[] =>
+    withLongestInBlock("tables", runFullTables(isQuick)),
   async topics(isQuick: boolean): Promise<readonly Row[]> {
     const partitions = isQuick ? 2000 : ALL_PARTITIONS_MAX;
     return [

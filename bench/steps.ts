@@ -6,6 +6,7 @@ import { STEP_BYTES } from "../src/core/node/replica/checkpoints.ts";
 import { encodeInSteps } from "../src/core/state/checkpoint.ts";
 import type { State } from "../src/core/state/state.ts";
 import type { Steps } from "../src/core/state/steps.ts";
+import type { Row } from "./row.ts";
 
 const THREAD_TIMES = "/proc/thread-self/schedstat";
 
@@ -46,4 +47,13 @@ export function checkpointStepMs(state: State): number {
     timer.lap();
   }
   return timer.lap();
+}
+
+const SHOWN_STEPS = 5;
+
+/** Marks the longest steps for a table of the manual. */
+export function withLongestInBlock(block: string, rows: readonly Row[]): Row[] {
+  const steps = rows.filter(({ unit }) => unit === "ms");
+  const longest = steps.sort((a, b) => b.value - a.value).slice(0, SHOWN_STEPS);
+  return rows.map((one) => (longest.includes(one) ? { ...one, block } : one));
 }

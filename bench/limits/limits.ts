@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { projectFile } from "../../src/adapters/project-files.ts";
 import { describeError } from "../../src/core/base/failure.ts";
 import { MEMORY_BYTES } from "../footprint/agents.ts";
-import { type Row, readable, row, type Size } from "../row.ts";
+import { inBlock, type Row, readable, row, type Size } from "../row.ts";
 import { Bed } from "./bed.ts";
 import { CLUSTER_CASES, LIMIT_CASES } from "./cases.ts";
 import { visitSnapshots } from "./large-snapshots.ts";
@@ -25,6 +25,7 @@ export interface LimitsFlags {
 const CODE_MIB = 48;
 /** A limit in bytes is met only roughly. */
 const REACHED_SHARE = 0.98;
+const SHOWN_CASES = 8;
 
 /** A quick run has one node, and leaves out the runs with more memory. */
 export async function runLimitsBench(
@@ -51,7 +52,8 @@ export async function runLimitsBench(
     }
   }
   if (visits.some(({ problems }) => problems.length > 0)) process.exitCode = 1;
-  return json ? visits.flatMap(toRows) : [];
+  const costliest = only === null ? inBlock("costliest", summarize(visits)) : [];
+  return json ? [...visits.flatMap(toRows), ...costliest] : costliest;
 }
 
 async function visitCluster(name: string, each: LimitCase, bed: Bed): Promise<Visit> {
@@ -148,4 +150,19 @@ function toRows({ title, reached, costs }: Visit): Row[] {
     ];
   });
   return [row("limits", `${title}: reached`, reached, "in its unit"), ...rows];
+}
+
+/** Returns the cells of the cases with the longest steps. */
+function summarize(visits: readonly Visit[]): Row[] {
+  const findMost = ({ costs }: Visit, field: keyof Cost): number =>
+    Math.max(0, ...Object.values(costs).map((cost) => cost[field]));
+  const longest = visits.toSorted((a, b) => findMost(b, "stepMs") - findMost(a, "stepMs"));
+  return longest.slice(0, SHOWN_CASES).flatMap((visit) =>
+    Object.entries({
+      reached: visit.reached,
+      "longest step, ms": findMost(visit, "stepMs"),
+      "peak, MiB": findMost(visit, "peakMiB"),
+      "CPU of a start, s": (visit.costs.start?.cpuMs ?? 0) / 1000,
+    }).map(([column, value]) => ({ ...row("limits", visit.title, value, ""), column })),
+  );
 }
