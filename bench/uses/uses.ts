@@ -27,6 +27,9 @@ const LOADS = {
   long: { scale: 1, backupBytes: 1e9, singlesBytes: 1e9 },
 } as const;
 
+/** A further size of records gets this share of the loads, to save time. */
+const FURTHER_SHARE = 0.6;
+
 /** The medians of a use. */
 interface Line {
   readonly name: string;
@@ -52,8 +55,11 @@ export async function runUsesBench(
   const lines: Line[] = [];
   process.stderr.write(`the records are drawn from --seed ${seed}\n${HEAD}`);
   for (const bytes of sizes) {
-    const options = { ...LOADS[size], seed, recordBytes: bytes };
+    const scale = LOADS[size].scale * (bytes === sizes[0] ? 1 : FURTHER_SHARE);
+    const options = { ...LOADS[size], scale, seed, recordBytes: bytes };
     for (const [nth, [suite, names]] of planSuites(only).entries()) {
+      // A backup does not look into batches, so the size of their records changes nothing.
+      if (suite === "backups" && bytes !== sizes[0]) continue;
       const isCompared = bytes === sizes[0] && !NEW_SUITES.includes(suite);
       const measured = isCompared ? builds : builds.slice(0, 1);
       const began = performance.now();
