@@ -103,6 +103,8 @@ describe.skipIf(isExcused)("a user with partial rights", { timeout: 180_000 }, (
     const stall = /no progress in wages\/0 since .*outage: Error: cannot store wages secret/;
     for (const line of ["groups list", "groups describe of-wages", "doctor"])
       expect((await ask(line)).stdout, line).toMatch(stall);
+    const lines = (await ask("doctor")).stdout.match(/: of-\w+: no progress .*\[group-stuck]$/gm);
+    expect(lines).toHaveLength(3);
     const scraped = await (await fetch(`http://${metrics}/metrics`)).text();
     expect(scraped).toMatch(
       /cairn_group_stuck_seconds\{group="of-wages",topic="wages",reason="outage"\} \d/,
