@@ -6,8 +6,8 @@ import path from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
 import type { FootprintFlags } from "./footprint/footprint.ts";
 import type { KafkaFlags } from "./kafka/kafka.ts";
-import { describeRun, parseRows, type SavedRow, writePages } from "./pages.ts";
-import { type Row, type Size, table } from "./row.ts";
+import { describeRun, formatRows, parseRows, type SavedRow, writePages } from "./pages.ts";
+import type { Row, Size } from "./row.ts";
 import type { TopicsFlags } from "./topics.ts";
 import type { UsesFlags } from "./uses/uses.ts";
 
@@ -39,7 +39,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   kafka: {
-    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, kcat, 30 minutes and 30 GB",
+    what: "one plain node and three with TLS, beside Apache Kafka and a floor; needs Linux, Java, Maven, 15 minutes and 30 GB",
     load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
@@ -79,10 +79,6 @@ const BENCHES: Readonly<Record<string, Listed>> = {
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
     load: async () => (await import("./profile.ts")).runProfileBench,
-  },
-  fetch: {
-    what: "the leader's CPU time for Kafka's Fetch, by kind of cost; needs perf, Java and Maven",
-    load: async () => sized((await import("./kafka/fetch-profile.ts")).runFetchProfile),
   },
   raft: {
     what: "the consensus core of three nodes in one process, no disk, no sockets",
@@ -175,8 +171,11 @@ async function main(): Promise<void> {
       "footprint and limits: limit each process in a new cgroup below this one",
     )
     .option("--alone", "kafka only: measure Cairn without Kafka")
-    .option("--fsync", "kafka only: Kafka fsyncs each append, too")
-    .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
+    .option(
+      "--warm-up <seconds>",
+      "kafka only: each system's load before the rounds (30)",
+      positive,
+    )
     .option(
       "--rounds <n>",
       "kafka, small, start, uses, and cluster with --against: the readings for each row",
@@ -184,7 +183,6 @@ async function main(): Promise<void> {
     )
     .option("--seed <text>", "uses only: draws the records (a new one)")
     .option("--record-bytes <n>", "uses only: the size of records (200, and then 5000)", positive)
-    .option("--wait-for <file>", "kafka only: after the warm-up, wait until this file exists")
     .option("--minutes <n>", "topics only: the length of the steady load (15)", positive)
     .option(
       "--megabytes <n>",
@@ -222,7 +220,8 @@ async function main(): Promise<void> {
     options.from === undefined
       ? await measure(name, bench, options)
       : parseRows(readFileSync(options.from, "utf8")).filter((row) => row.run.name === name);
-  if (rows.length > 0) process.stdout.write(`${options.json ? jsonLines(rows) : table(rows)}\n`);
+  if (rows.length > 0)
+    process.stdout.write(`${options.json ? jsonLines(rows) : formatRows(rows)}\n`);
   if (options.write) write(rows);
 }
 

@@ -18,7 +18,7 @@ import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus, type } from "node:os";
 import path from "node:path";
 import { table } from "../scripts/reference/markdown.ts";
-import { type Row, readable } from "./row.ts";
+import { table as list, type Row, readable } from "./row.ts";
 
 /** A row with the facts of its run. */
 export interface SavedRow extends Row {
@@ -35,7 +35,6 @@ const BLOCK = /^(<!-- bench (\S+ \S+) -->\n)[\s\S]*?^(<!-- end -->)$/gm;
 const PATH_FLAGS: Readonly<Record<string, string>> = {
   "--against": "DIR",
   "--cgroup": "DIR",
-  "--wait-for": "FILE",
   "--plot": "FILE",
 };
 
@@ -126,6 +125,17 @@ function formatLines(rows: readonly Row[]): string {
     ["case", "Cairn", "compared with", "its figure", "ratio"].slice(0, width),
     lines.map((line) => line.slice(0, width)),
   );
+}
+
+/** For the terminal: a grid for each benchmark's rows with columns, and a list of the others. */
+export function formatRows(rows: readonly Row[]): string {
+  const listed = rows.filter((row) => row.column === undefined);
+  const grids = Map.groupBy(
+    rows.filter((row) => row.column !== undefined),
+    (row) => row.bench,
+  );
+  const texts = [...grids].map(([bench, cells]) => `${bench}\n${formatColumns(cells)}`);
+  return [...(listed.length > 0 ? [list(listed)] : []), ...texts].join("\n\n");
 }
 
 function formatColumns(rows: readonly Row[]): string {

@@ -50,7 +50,7 @@ export function readable(value: number): string {
 /** The rows as an aligned table. */
 export function table(rows: readonly Row[]): string {
   const cells = rows.map((one) => [
-    one.column === undefined ? one.case : `${one.case}: ${one.column}`,
+    one.case,
     `${readable(one.value)} ${one.unit}`,
     one.ratio === null ? "" : `${one.ratio.toFixed(2)} x`,
     one.ratioRange?.map((ratio) => ratio.toFixed(2)).join(" to ") ?? "",

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { findFreePorts } from "../src/adapters/sockets/free-ports.ts";
 import { connect } from "../src/client/client.ts";
 import { commandOf } from "./kafka/brokers.ts";
-import type { Row } from "./row.ts";
+import { inBlock, type Row } from "./row.ts";
 import { buildsOf, inTurns, type TurnFlags } from "./turns.ts";
 
 export async function runStartBench(
@@ -24,12 +24,15 @@ export async function runStartBench(
     const images = new Map(
       builds.map((build, at) => [build, imageOf(build, path.join(folder, `${at}`))]),
     );
-    return await inTurns("start", builds, rounds, async (build) => [
+    // This fills the caches of the system and of Node.js, which only this build would have otherwise.
+    for (const build of builds) await loneAgentMs(build).then(() => testFileMs(build, 1));
+    const rows = await inTurns("start", builds, rounds, async (build) => [
       ["a lone agent for tests, to its first acknowledgement", await loneAgentMs(build), "ms"],
       ["the same as in the image", await loneAgentMs(build, images.get(build)), "ms"],
       ["a test file with startCluster, 1 node", testFileMs(build, 1), "ms"],
       ["a test file with startCluster, 3 nodes", testFileMs(build, 3), "ms"],
     ]);
+    return against === undefined ? inBlock("times", rows) : rows;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

@@ -3,6 +3,7 @@
 import path from "node:path";
 import { REPOSITORY } from "./kafka/brokers.ts";
 import { quantile } from "./kafka/report.ts";
+import { readVersion } from "./pages.ts";
 import { type Row, row } from "./row.ts";
 
 export interface TurnFlags {
@@ -17,7 +18,22 @@ export function buildsOf(against: string | undefined): readonly string[] {
   return against === undefined ? [REPOSITORY] : [REPOSITORY, path.resolve(against)];
 }
 
-/** Returns a row for each figure of `measure`. The order of the builds changes in each round. */
+/** The name of another build in a table. It has no path, because a table may go into the manual. */
+export function nameBuild(build: string): string {
+  return `baseline ${readVersion(build)}`;
+}
+
+/** Two builds get an even number of rounds, so that each is first equally often. */
+export function countRounds(builds: readonly string[], wanted: number): number {
+  return builds.length > 1 ? 2 * Math.ceil(wanted / 2) : wanted;
+}
+
+/** The order of the builds in a round. It changes in each. */
+export function inRound<Build>(builds: readonly Build[], round: number): readonly Build[] {
+  return round % 2 === 0 ? builds : builds.toReversed();
+}
+
+/** Returns a row for each figure of `measure`. */
 export async function inTurns(
   bench: string,
   builds: readonly string[],
@@ -25,9 +41,9 @@ export async function inTurns(
   measure: (build: string) => Promise<readonly Figure[]>,
 ): Promise<Row[]> {
   const figures = builds.map((): Figure[] => []);
-  const order = [...builds.entries()];
-  for (let round = 0; round < rounds; round++, order.reverse())
-    for (const [at, build] of order) figures[at]?.push(...(await measure(build)));
+  for (let round = 0; round < countRounds(builds, rounds); round++)
+    for (const [at, build] of inRound([...builds.entries()], round))
+      figures[at]?.push(...(await measure(build)));
   return compared(bench, figures, builds[1]);
 }
 
@@ -35,8 +51,9 @@ export async function inTurns(
 export function compared(
   bench: string,
   [ours = [], theirs]: readonly (readonly Figure[])[],
-  reference: string | undefined,
+  otherBuild: string | undefined,
 ): Row[] {
+  const reference = otherBuild && nameBuild(otherBuild);
   return [...new Map(ours.map(([what, , unit]) => [what, unit]))].map(([what, unit]) => {
     const readings = (all: readonly Figure[]) =>
       all.flatMap(([name, value]) => (name === what ? value : []));

@@ -1,8 +1,7 @@
 // The memory of nodes that have 256 MB, under each of the loads in this folder.
 
-import path from "node:path";
-import { REPOSITORY } from "../kafka/brokers.ts";
 import { type Row, row, type Size } from "../row.ts";
+import { buildsOf, inRound, nameBuild } from "../turns.ts";
 import { MEMORY_BYTES } from "./agents.ts";
 import { runCommands } from "./commands.ts";
 import { runEverything } from "./everything.ts";
@@ -23,6 +22,12 @@ export const FOOTPRINT_PARTS: Readonly<Record<string, Part>> = {
   commands: { title: "commands", load: runCommands },
 };
 
+/** The manual has one table for these parts, with these figures. */
+const TEAM_PARTS = ["one", "three"];
+const SHOWN = /^resident.* (start|steady load|peak|idle again)$/;
+
+type Figures = Trial["figures"];
+
 export interface FootprintFlags {
   readonly against?: string;
   readonly cgroup?: string;
@@ -34,25 +39,26 @@ export async function runFootprintBench(
   { against, cgroup }: FootprintFlags,
 ): Promise<Row[]> {
   const rows: Row[] = [];
+  const builds = buildsOf(against);
+  const isTeamWhole = TEAM_PARTS.every((part) => only?.includes(part) ?? true);
+  let done = 0;
   for (const [part, { title, load }] of Object.entries(FOOTPRINT_PARTS)) {
     if (only !== null && !only.includes(part)) continue;
-    const measure = (build: string) => new Trial(build, cgroup).run((trial) => load(trial, size));
-    const own = await measure(REPOSITORY);
-    const other = against === undefined ? null : await measure(path.resolve(against));
+    const figures = new Map<string, Figures>();
+    // The builds change places from part to part.
+    for (const build of inRound(builds, done++))
+      figures.set(build, await new Trial(build, cgroup).run((trial) => load(trial, size)));
+    const [own = [], other] = builds.map((build) => figures.get(build));
     for (const [nth, [what, value, unit]] of own.entries()) {
       const name = `${title}: ${what}`;
-      if (other !== null) rows.push(row("footprint", name, value, unit, against, other[nth]?.[1]));
-      else
+      const limit = unit === "MiB" ? "the limit" : null;
+      if (other !== undefined)
         rows.push(
-          row(
-            "footprint",
-            name,
-            value,
-            unit,
-            unit === "MiB" ? "the limit" : null,
-            MEMORY_BYTES / 2 ** 20,
-          ),
+          row("footprint", name, value, unit, against && nameBuild(against), other[nth]?.[1]),
         );
+      else if (isTeamWhole && TEAM_PARTS.includes(part) && SHOWN.test(what))
+        rows.push({ ...row("footprint", what, value, unit), block: "team", column: title });
+      else rows.push(row("footprint", name, value, unit, limit, MEMORY_BYTES / 2 ** 20));
     }
   }
   return rows;

@@ -2,7 +2,7 @@
 
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import path from "node:path";
 import { createInterface } from "node:readline";
@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { projectFile } from "../../src/adapters/project-files.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { certificateFolder, LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
+import { LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 
 export const REPOSITORY: string = path.resolve(fileURLToPath(projectFile(".")));
 /** For a JVM that lives only seconds. */
@@ -45,6 +45,11 @@ export function kafkaClasses(driver = "java"): string[] {
   ];
 }
 
+export function readKafkaVersion(): string {
+  const jars = readdirSync(path.join(driverFolder("java"), "jars")).join("\n");
+  return /^kafka-clients-(.+)\.jar$/m.exec(jars)?.[1] ?? "";
+}
+
 export function writeProperties(file: string, properties: Properties): string {
   writeFileSync(
     file,
@@ -69,16 +74,12 @@ export async function cairnBrokers(
   folder: string,
   electionTimeoutMs: number,
   flags: readonly string[] = [],
-  nodeFlags: readonly string[] = [],
-  build = REPOSITORY,
 ): Promise<Brokers & { readonly cluster: LocalCluster }> {
   const cluster = await LocalCluster.create({
     folder,
-    // A profile needs the names of the source files.
-    mainFile: nodeFlags.length > 0 ? path.join(build, "dist/src/main.js") : commandOf(build),
+    mainFile: commandOf(REPOSITORY),
     clusterId: "0123456789abcdef0123456789abcdef",
     electionTimeoutMs,
-    nodeFlags,
     died: (_name, line) => process.stderr.write(`${line}\n`),
   });
   const addresses = await freeAddresses(cluster.names.length);
@@ -92,42 +93,47 @@ export async function cairnBrokers(
   };
 }
 
-export interface LoneCairn extends Brokers {
-  readonly rpcAddress: string;
-  /** With `aheadMs`, its wall clock is that much ahead. */
-  startWith(flags: readonly string[], aheadMs?: number): Promise<unknown>;
+/** Programs of Node.js that send a message when they serve, and end with their parent. */
+export function nodeBrokers(
+  addresses: readonly string[],
+  listArguments: (nth: number) => readonly string[],
+): Brokers {
+  return spawnedBrokers(addresses, (address) => {
+    const words = listArguments(addresses.indexOf(address));
+    const child = spawn(process.execPath, words, { stdio: ["ignore", "ignore", "inherit", "ipc"] });
+    const started = new Promise((resolve, reject) => {
+      child.once("message", resolve);
+      child.once("exit", () => reject(new Error(`this has failed: node ${words.join(" ")}`)));
+    });
+    return { child, started };
+  });
 }
 
-/** A cluster of one agent with the certificates in `shared`, not started yet. */
-export async function loneCairn(
-  folder: string,
-  shared: string,
-  build = REPOSITORY,
-): Promise<LoneCairn> {
-  const [address = "", own = ""] = await freeAddresses(2);
-  const words = [
-    ...[commandOf(build), "agent", "--node-name", "n1"],
-    ...["--data-dir", folder, "--certs-dir", certificateFolder(shared)],
-    ...["--peers", `n1=${own}`, "--kafka-addr", address],
-  ];
-  let child: ChildProcess | null = null;
-  const startWith = (flags: readonly string[], aheadMs = 0) => {
-    const shift = `data:text/javascript,const{now}=Date;Date.now=()=>now()+${aheadMs}`;
-    const clock = aheadMs > 0 ? ["--import", shift] : [];
-    child = spawn(process.execPath, [...clock, ...words, ...flags], {
-      stdio: ["ignore", "ignore", "ignore", "ipc"],
-    });
-    return once(child, "spawn");
-  };
+/** The brokers of this process that run now. */
+const children = new Set<ChildProcess>();
+process.once("exit", () => {
+  for (const child of children) child.kill("SIGKILL");
+});
+
+function spawnedBrokers(
+  addresses: readonly string[],
+  launch: (address: string) => { child: ChildProcess; started: Promise<unknown> },
+): Brokers {
+  const running = new Map<string, ChildProcess>();
   return {
-    addresses: [address],
-    rpcAddress: own,
-    startWith,
-    start: () => startWith([]),
-    async kill() {
+    addresses,
+    start(address) {
+      const { child, started } = launch(address);
+      running.set(address, child);
+      children.add(child);
+      child.once("exit", () => children.delete(child) && running.delete(address));
+      return started;
+    },
+    async kill(address) {
+      const child = running.get(address);
       if (child?.kill("SIGKILL")) await once(child, "exit");
     },
-    pidOf: () => child?.pid ?? null,
+    pidOf: (address) => running.get(address)?.pid ?? null,
   };
 }
 
@@ -144,7 +150,7 @@ export async function apacheBrokers(
   const controllers = addresses.splice(count);
   const classes = kafkaClasses(driver);
   const fileOf = (address: string) => path.join(folder, `${addresses.indexOf(address)}.properties`);
-  for (const [id, address] of addresses.entries()) {
+  const formatted = addresses.map((address, id) => {
     const file = writeProperties(fileOf(address), {
       "process.roles": "broker,controller",
       "node.id": id,
@@ -166,30 +172,15 @@ export async function apacheBrokers(
       "-c",
       file,
     ];
-    await promisify(execFile)("java", [...SHORT_JVM, ...classes, ...format]);
-  }
-  const running = new Map<string, ChildProcess>();
-  process.once("exit", () => {
-    for (const child of running.values()) child.kill("SIGKILL");
+    return promisify(execFile)("java", [...SHORT_JVM, ...classes, ...format]);
   });
-  return {
-    addresses,
-    start(address) {
-      const logsStart = "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info";
-      const words = [...jvmFlags, ...classes, logsStart, "kafka.Kafka", fileOf(address)];
-      const child = spawn("java", words, { stdio: ["ignore", "ignore", "pipe"] });
-      running.set(
-        address,
-        child.once("exit", () => running.delete(address)),
-      );
-      return hasStarted(child.stderr);
-    },
-    async kill(address) {
-      const child = running.get(address);
-      if (child?.kill("SIGKILL")) await once(child, "exit");
-    },
-    pidOf: (address) => running.get(address)?.pid ?? null,
-  };
+  await Promise.all(formatted);
+  return spawnedBrokers(addresses, (address) => {
+    const logsStart = "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info";
+    const words = [...jvmFlags, ...classes, logsStart, "kafka.Kafka", fileOf(address)];
+    const child = spawn("java", words, { stdio: ["ignore", "ignore", "pipe"] });
+    return { child, started: hasStarted(child.stderr) };
+  });
 }
 
 /** The client's own attempts to connect would take CPU time from the node that starts. */

@@ -1,86 +1,52 @@
 // The loads of the benchmark beside Kafka. Load.java describes the commands.
 
-/** The numbers in the answer to a load, in their order. */
-export const FIGURES = ["count", "rate", "median", "p99", "longest"] as const;
-export type Figure = (typeof FIGURES)[number];
-
 export interface Case {
   /** For --only. */
   readonly name: string;
   readonly what: string;
+  /**
+   * MS stands for the length of a turn, and @ for the system's prefix of the topics that it appends to.
+   * A topic's name ends in its number of partitions.
+   */
   readonly command: string;
-  /** Its name ends in its number of partitions. Those that begin with "old" are filled first. */
-  readonly topic: string;
-  /** Kafka's topic, if that is another. */
-  readonly kafkaTopic?: string;
-  /** The words after the duration. */
-  readonly more: string;
-  /** Absent: the Java client. "library": Cairn's own client, and the Java client for Kafka. */
-  readonly reader?: "library" | "librdkafka";
-  /** Each gets a row. */
-  readonly figures: readonly (Figure | "cpu")[];
-  /** CPU time is shown for each megabyte if this is a number of bytes, else for each of these. */
-  readonly per: number | "record" | "transaction" | "second";
+  /** What the row shows. */
+  readonly figure: "rate" | "median";
+  /** Its weight in the warm-up. */
+  readonly warmUp: number;
 }
 
-function produce(name: string, what: string, topic: string, more: string): Case {
-  const [inFlight, , bytes] = more.split(" ").map(Number);
-  const per = inFlight === 1 ? "record" : (bytes as number);
-  const figures = name === "produce-4096" ? (["rate", "p99"] as const) : (["rate"] as const);
-  return { name, what: `produce, ${what}`, command: "produce", topic, more, figures, per };
+function createCase(name: string, what: string, command: string, more?: Partial<Case>): Case {
+  return { name, what, command, figure: "rate", warmUp: 1, ...more };
 }
 
-function transact(producers: number): Case {
-  return {
-    name: `transact-${producers}`,
-    what: `transactions of 10 records, ${producers} at a time`,
-    command: "transact",
-    topic: "transactions-3",
-    more: `${producers}`,
-    figures: ["rate"],
-    per: "transaction",
-  };
-}
-
-function consume(name: string, what: string, topic: string): Case {
-  return { name, what, command: "consume", topic, more: "", figures: ["rate"], per: 256 };
-}
-
-function follow(name: string, what: string, topic: string, megabytes: number): Case {
-  const figures = ["median", "p99"] as const;
-  return { name, what, command: "follow", topic, more: `${megabytes}`, figures, per: 256 };
-}
-
-export const NARROW: readonly Case[] = [
-  produce("produce-1", "1 in flight", "new-1", "1 none 256"),
-  produce("produce-256", "256 in flight", "new-1", "256 none 256"),
-  produce("produce-4096", "4,096 in flight", "new-1", "4096 none 256"),
-  produce("produce-lz4", "4,096 in flight, lz4", "new-1", "4096 lz4 256"),
-  produce("produce-zstd", "4,096 in flight, zstd", "new-1", "4096 zstd 256"),
-  produce("produce-1k", "4,096 in flight, 1 KiB each", "new-1", "4096 none 1024"),
-  produce("produce-100p", "100 partitions", "new-100", "4096 none 256"),
-  consume("consume-1p", "consume, 1 partition", "old-1"),
-  consume("consume-100p", "consume, 100 partitions", "old-100"),
-  {
-    ...consume("catch-up", "consume beside appends of 10 MB/s", "old-1"),
-    command: "catch-up",
-    more: "new-1 10",
-    figures: ["rate", "p99"],
-  },
-  follow("follow-1", "producer to consumer at 1 MB/s", "slow-1", 1),
-  follow("follow-10", "producer to consumer at 10 MB/s", "fast-1", 10),
-  transact(1),
-  transact(16),
+/** The code of a request is optimized only after many requests, so single appends get much of the warm-up. */
+export const WARM_CASES: readonly Case[] = [
+  createCase("produce-1", "append, 1 in flight", "produce @new-1 MS 1 none", { warmUp: 8 }),
+  createCase("produce-256", "append, 256 in flight", "produce @new-1 MS 256 none", { warmUp: 2 }),
+  createCase("produce-4096", "append, 4,096 in flight", "produce @new-1 MS 4096 none"),
+  createCase("produce-lz4", "the same with lz4", "produce @new-1 MS 4096 lz4"),
+  createCase("produce-100p", "the same to 100 partitions", "produce @new-100 MS 4096 none"),
+  createCase("transact", "transactions of 10 records", "transact transactions-3 MS"),
+  createCase("consume", "read", "consume old-1 MS"),
+  createCase("catch-up", "read beside appends of 10 MB/s", "catch-up old-1 MS @new-1 10"),
+  createCase("replay", "read of single appends", "consume singles-1 MS"),
+  createCase("follow", "producer to consumer, median ms", "follow @slow-1 MS 1000", {
+    figure: "median",
+    warmUp: 2,
+  }),
 ];
 
-/** These come last, because idle partitions slow down Kafka's replication. */
-export const WIDE: readonly Case[] = [
-  consume("consume-1000p", "consume, 1,000 partitions", "old-1000"),
-  {
-    ...follow("idle-1000p", "a consumer of 1,000 idle partitions", "old-1000", 0),
-    figures: ["cpu"],
-    per: "second",
-  },
-  follow("follow-1000p", "the same with 1 MB/s in one of them", "old-1000", 1),
-  produce("produce-1000p", "1,000 partitions", "old-1000", "4096 none 256"),
+/** New nodes get these loads once, in this order. */
+export const COLD_CASES: readonly Case[] = [
+  createCase("cold", "cold: the first 1,000 appends", "appends @first-1 1000"),
+  createCase("cold", "cold: producer to consumer, median ms", "follow @first-1 MS 100", {
+    figure: "median",
+  }),
+  createCase("cold", "cold: 256 in flight", "produce @first-1 MS 256 none"),
+  createCase("cold", "cold: 4,096 in flight", "produce @first-1 MS 4096 none"),
 ];
+
+/** The topics in a command. */
+export function findTopics(command: string): string[] {
+  return command.match(/@?[a-z]+-\d+\b/g) ?? [];
+}

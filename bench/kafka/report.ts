@@ -1,58 +1,67 @@
-// The results beside Kafka, as a Markdown table whose rows are printed as they are measured.
+// Turns the readings beside Kafka into the cells of two tables: the figures, and the CPU time.
 
-import { type Row, readable, row } from "../row.ts";
+import { type Row, row } from "../row.ts";
+import type { Turn } from "./rounds.ts";
+import type { Contender } from "./systems.ts";
 
-/** The readings of Cairn and, unless it runs alone, of its peer. Each position has a pair. */
-export type Pairs = readonly (readonly number[])[];
-
-export interface CpuTime {
-  readonly unit: string;
-  /** Of all nodes, for each system. */
-  readonly nodes: readonly number[];
-  /** Of the main thread of Cairn's leader. */
-  readonly leader: number;
-}
+type Kind = Contender["kind"];
+/** Each contender has a reading from each round. */
+type Readings = ReadonlyMap<Contender, readonly number[]>;
 
 export class Report {
   readonly rows: Row[] = [];
-  readonly #isPrinted: boolean;
-  readonly #peer: string;
+  readonly #setup: string;
+  readonly #contenders: readonly Contender[];
 
-  constructor(isPrinted: boolean, peer: string) {
-    this.#isPrinted = isPrinted;
-    this.#peer = peer;
-    const cpu = ["CPU of all nodes", `${peer}'s`, "leader's thread"];
-    const head = ["", "Cairn", peer, "ratio (quartiles)", ...cpu];
-    this.#print(head);
-    this.#print(head.map(() => "---"));
+  constructor(setup: string, contenders: readonly Contender[]) {
+    this.#setup = setup;
+    this.#contenders = contenders;
   }
 
-  add(what: string, unit: string, [ours = [], theirs]: Pairs, cpu: CpuTime | null = null): void {
-    const [value, other] = [quantile(ours, 0.5), theirs && quantile(theirs, 0.5)];
-    const ratios = theirs?.map((each, at) => (ours[at] as number) / each) ?? [];
-    const [low, middle, high] = [0.25, 0.5, 0.75].map((share) => quantile(ratios, share));
-    const spread = ratios.length > 1 ? ` (${short(low)} to ${short(high)})` : "";
-    const times = [cpu?.nodes[0], cpu?.nodes[1], cpu?.leader];
-    this.#print([
-      `${what}: ${unit}`,
-      readable(value),
-      other === undefined ? "" : readable(other),
-      other === undefined ? "" : `**${short(middle)}**${spread}`,
-      ...times.map((ms) => (ms === undefined ? "" : `${short(ms)} ${cpu?.unit}`)),
-    ]);
-    const reference = other === undefined ? null : this.#peer;
-    const first = row("kafka", what, value, unit, reference, other);
-    this.rows.push(other === undefined ? first : { ...first, ratio: middle as number });
-    if (cpu === null) return;
-    this.rows.push(
-      row("kafka", `${what}: nodes`, times[0] as number, cpu.unit, reference, times[1]),
-      row("kafka", `${what}: leader's thread`, cpu.leader, cpu.unit),
+  addTurns(what: string, turns: ReadonlyMap<Contender, readonly Turn[]>): void {
+    const convert = (pick: (all: readonly Turn[]) => number[]): Readings =>
+      new Map([...turns].map(([who, all]) => [who, pick(all)]));
+    this.add(
+      what,
+      convert((all) => all.map(({ value }) => value)),
     );
+    // The kernel counts CPU time in steps of 10 ms, so the turns are added up.
+    const micros = convert((all) => [(1000 * sum(all, "cpuMs")) / sum(all, "count")]);
+    this.#addLine(`${this.#setup}-cpu`, what.replace(", median ms", ""), micros, ["floor"]);
   }
 
-  #print(cells: readonly string[]): void {
-    if (this.#isPrinted) process.stdout.write(`| ${cells.join(" | ")} |\n`);
+  add(what: string, readings: Readings): void {
+    this.#addLine(this.#setup, what, readings, ["kafka", "fsync"]);
   }
+
+  /** A ratio is the median of the rounds' ratios. The manual shows no cell of the baseline. */
+  #addLine(block: string, what: string, readings: Readings, divisors: readonly Kind[]): void {
+    const find = (kind: Kind) => {
+      const who = this.#contenders.find((each) => each.kind === kind);
+      const values = [...readings].find(([each]) => each.kind === kind)?.[1];
+      return who && values?.length ? { name: who.name, values } : null;
+    };
+    const addCell = (column: string, values: readonly number[], kinds: readonly Kind[]): void => {
+      const cell = { ...row(`kafka ${block}`, what, quantile(values, 0.5), ""), column };
+      if (Number.isFinite(cell.value))
+        this.rows.push(kinds.includes("baseline") ? cell : { ...cell, block });
+    };
+    for (const { kind, name } of this.#contenders) addCell(name, find(kind)?.values ?? [], [kind]);
+    const pairs = [
+      ...[...divisors, "baseline" as const].map((kind): Kind[] => ["cairn", kind]),
+      ...divisors.map((kind): Kind[] => ["baseline", kind]),
+    ];
+    for (const kinds of pairs) {
+      const [above, below] = kinds.map(find);
+      if (!above || !below) continue;
+      const ratios = above.values.map((value, at) => value / (below.values[at] as number));
+      addCell(`${kinds[0] === "cairn" ? "" : `${above.name} `}÷ ${below.name}`, ratios, kinds);
+    }
+  }
+}
+
+function sum(turns: readonly Turn[], name: keyof Turn): number {
+  return turns.reduce((total, turn) => total + turn[name], 0);
 }
 
 /** Interpolates between neighbours. */
@@ -61,10 +70,4 @@ export function quantile(values: readonly number[], share: number): number {
   const at = share * (sorted.length - 1);
   const [below = Number.NaN, above = Number.NaN] = [sorted[Math.floor(at)], sorted[Math.ceil(at)]];
   return below + (above - below) * (at % 1);
-}
-
-function short(value = Number.NaN): string {
-  return value.toLocaleString("en-US", {
-    maximumSignificantDigits: value >= 1 && value < 2 ? 3 : 2,
-  });
 }

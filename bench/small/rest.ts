@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { residentMiB } from "../cluster-bed.ts";
 import { progress } from "../kafka/rounds.ts";
 import { type Row, row, type Size } from "../row.ts";
+import { nameBuild } from "../turns.ts";
 import { Nodes } from "./nodes.ts";
 
 const CASES = [
@@ -47,7 +48,9 @@ export async function measureRest(
     return CASES.flatMap(({ what }, nth) => {
       const [own = [], other] = figures.slice(nth * builds.length, (nth + 1) * builds.length);
       return own.map(([name, value, unit], at) =>
-        row("small", `${what}: ${name}`, value, unit, builds[1], other?.[at]?.[1]),
+        builds[1] === undefined
+          ? { ...row("small", `${name}, ${unit}`, value, ""), block: "rest", column: what }
+          : row("small", `${what}: ${name}`, value, unit, nameBuild(builds[1]), other?.[at]?.[1]),
       );
     });
   } finally {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { certificateFolder, createMissingCertificates } from "../../src/cli/dev/local-cluster.ts";
 import { progress } from "../kafka/rounds.ts";
-import type { Row, Size } from "../row.ts";
+import { inBlock, type Row, type Size } from "../row.ts";
 import { buildsOf, inTurns, type TurnFlags } from "../turns.ts";
 import type { Pace } from "./client.ts";
 import { Nodes } from "./nodes.ts";
@@ -63,24 +63,25 @@ const DELAYS: readonly { readonly what: string; readonly count: number; readonly
     },
   ];
 
-function measureDelays(
+async function measureDelays(
   builds: readonly string[],
   shared: string,
   _: Size,
   rounds: number,
 ): Promise<Row[]> {
-  return inTurns("small", builds, rounds, async (build) => {
+  const rows = await inTurns("small", builds, rounds, async (build) => {
     const figures: [string, number, string][] = [];
     for (const { what, count, paces } of DELAYS) {
       const nodes = await Nodes.start(build, shared, count);
       const medians = await nodes.run({ kind: "jobs", paces }).finally(() => nodes.stop());
       for (const [at, { perSecond }] of paces.entries())
         figures.push([
-          `append to handler, ${what}, ${perSecond} a second, median`,
+          `append to handler, ${what}, ${perSecond} a second`,
           medians[at] as number,
           "ms",
         ]);
     }
     return figures;
   });
+  return builds.length === 1 ? inBlock("delay", rows) : rows;
 }
