@@ -48,7 +48,7 @@ import {
 } from "./load.ts";
 import type { Size } from "./row.ts";
 import { inBlock, type Row, row } from "./row.ts";
-import { compared, type Figure } from "./turns.ts";
+import { buildsOf, compared, countRounds, type Figure, inRound } from "./turns.ts";
 import { measureWatchers } from "./watchers.ts";
 
 const CONCURRENCIES = [1, 16, 256] as const;
@@ -156,8 +156,9 @@ export async function runAgainst(
   directory: string,
   size: Size,
   only: readonly string[] | null,
-  rounds: number = size === "quick" ? 3 : 7,
+  wanted: number = size === "quick" ? 2 : 6,
 ): Promise<Row[]> {
+  const rounds = countRounds(buildsOf(directory), wanted);
   const mainFile = path.resolve(directory, "dist/src/main.js");
   if (!existsSync(mainFile)) throw new Error(`${mainFile} is missing: build that directory first`);
   const names = only ?? COMPARED_PARTS;
@@ -180,11 +181,12 @@ export async function runAgainst(
   const step = (note: string) => progress.update(++done, note);
   const compare = async (beds: readonly Bed[]): Promise<Row[]> => {
     const measured = beds.map((): Row[] => []);
-    for (const bed of beds) await warmUp({ ...sizes, bed, step });
+    for (const bed of [0, 1].flatMap((round) => inRound(beds, round)))
+      await warmUp({ ...sizes, warmUpMs: sizes.warmUpMs / 2, bed, step });
     for (let round = 0; round < rounds; round++)
       // The second build may find a warmer or busier machine.
       for (const [, { measure }] of parts)
-        for (const at of round % 2 === 0 ? [0, 1] : [1, 0])
+        for (const at of inRound([0, 1], round))
           measured[at]?.push(...(await measure({ ...sizes, bed: beds[at] as Bed, step })));
     for (const [at, { cairn }] of beds.entries()) {
       const mib = cairn.pids.reduce((sum, pid) => sum + residentMiB(pid), 0);

@@ -23,9 +23,9 @@ export function nameBuild(build: string): string {
   return `baseline ${readVersion(build)}`;
 }
 
-/** Two builds get an even number of rounds, so that each is first equally often. */
+/** Two builds get one round or an even number, so that each is first equally often. */
 export function countRounds(builds: readonly string[], wanted: number): number {
-  return builds.length > 1 ? 2 * Math.ceil(wanted / 2) : wanted;
+  return builds.length > 1 && wanted > 1 ? 2 * Math.ceil(wanted / 2) : wanted;
 }
 
 /** The order of the builds in a round. It changes in each. */
@@ -41,8 +41,10 @@ export async function inTurns(
   measure: (build: string) => Promise<readonly Figure[]>,
 ): Promise<Row[]> {
   const figures = builds.map((): Figure[] => []);
+  // Chance decides which build begins.
+  const first = Math.round(Math.random());
   for (let round = 0; round < countRounds(builds, rounds); round++)
-    for (const [at, build] of inRound([...builds.entries()], round))
+    for (const [at, build] of inRound([...builds.entries()], first + round))
       figures[at]?.push(...(await measure(build)));
   return compared(bench, figures, builds[1]);
 }

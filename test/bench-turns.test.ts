@@ -13,7 +13,7 @@ const ALL = (["cairn", "baseline", "kafka", "floor"] as const).map(
 test("each build is first equally often, even if the rounds are odd", async () => {
   const order: string[] = [];
   await inTurns("b", ["new", "."], 3, async (build) => [["x", order.push(build), "ms"]]);
-  expect(order.join(" ")).toBe("new . . new new . . new");
+  expect(order.join(" ")).toBeOneOf(["new . . new new . . new", ". new new . . new new ."]);
 });
 
 test("beside Kafka, the builds follow the same systems", () => {
