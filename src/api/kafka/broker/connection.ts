@@ -4,7 +4,12 @@
 import { type Instant, millis } from "../../../core/base/ids.ts";
 import { Caller } from "../../service/caller.ts";
 import { Responses } from "../../service/memory/responses.ts";
-import { Exchange, type ExchangeHost, type Outcome, type RequestWatcher } from "./exchange.ts";
+import {
+  Exchange,
+  type ExchangeHost,
+  type ExchangeOutcome,
+  type RequestWatcher,
+} from "./exchange.ts";
 import { Frames } from "./frames.ts";
 import { type ApiHandler, type BrokerContext, Disconnect } from "./handler.ts";
 import type { Listener } from "./listener.ts";
@@ -328,7 +333,7 @@ export class Connection {
     this.#admit();
     this.#activeAt = this.#shared.context.clock.now();
     while (this.#state !== "closed" && this.#running[0]?.outcome != null) {
-      const outcome = this.#running.shift()?.outcome as Outcome;
+      const outcome = this.#running.shift()?.outcome as ExchangeOutcome;
       if (outcome instanceof Disconnect) this.close(outcome.why);
       else if (outcome.length > 0 && !this.#transport.write(outcome)) this.#congest(outcome);
     }

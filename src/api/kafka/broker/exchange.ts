@@ -28,7 +28,7 @@ export type RequestResult = number | Disconnect | undefined;
 /** Called when a request begins. The function that it returns is called when the request ends. */
 export type RequestWatcher = (caller: Caller) => (result: RequestResult) => void;
 
-export type Outcome = readonly Uint8Array[] | Disconnect;
+export type ExchangeOutcome = readonly Uint8Array[] | Disconnect;
 
 /** What a connection gives to its requests. */
 export interface ExchangeHost {
@@ -55,7 +55,7 @@ export class Exchange {
    */
   isSliced = false;
   caller: Caller | null = null;
-  outcome: Outcome | null = null;
+  outcome: ExchangeOutcome | null = null;
   readonly #host: ExchangeHost;
   readonly #handler: ApiHandler | undefined;
   readonly #upload: Upload | null;
@@ -195,7 +195,7 @@ export class Exchange {
     this.#settle(refusal ?? new Disconnect("a request failed"), refusal ?? undefined);
   }
 
-  #settle(outcome: Outcome, result: RequestResult): void {
+  #settle(outcome: ExchangeOutcome, result: RequestResult): void {
     this.#ended?.(result);
     this.outcome = outcome;
     this.#host.settled();
