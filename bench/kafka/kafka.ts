@@ -71,7 +71,7 @@ export async function runKafkaBench(
     const warm = WARM_CASES.filter((each) => isWanted(cases, each.name));
     if (warm.length > 0) await attempt(name, () => trial.runWarm(warm, cases.length === 0));
     await trial.stop();
-    if (isWanted(cases, "cold")) await attempt("cold", () => trial.runCold());
+    if (isWanted(cases, "cold")) await trial.runCold();
     rows.push(...report.rows);
   }
   const isWhole = cases.length === 0 && flags.alone !== true;

@@ -1,8 +1,17 @@
 // Turns the readings beside Kafka into the cells of two tables: the figures, and the CPU time.
 
 import { type Row, row } from "../row.ts";
-import type { Turn } from "./rounds.ts";
 import type { Contender } from "./systems.ts";
+
+/** One system's part of a round. */
+export interface Turn {
+  /** The case's figure. */
+  readonly value: number;
+  /** The records or transactions. */
+  readonly count: number;
+  /** Of all nodes. */
+  readonly cpuMs: number;
+}
 
 type Kind = Contender["kind"];
 /** Each contender has a reading from each round. */
@@ -54,7 +63,10 @@ export class Report {
     for (const kinds of pairs) {
       const [above, below] = kinds.map(find);
       if (!above || !below) continue;
-      const ratios = above.values.map((value, at) => value / (below.values[at] as number));
+      // A system that has failed in a round has fewer readings.
+      const ratios = above.values
+        .slice(0, below.values.length)
+        .map((value, at) => value / (below.values[at] as number));
       addCell(`${kinds[0] === "cairn" ? "" : `${above.name} `}÷ ${below.name}`, ratios, kinds);
     }
   }

@@ -3,16 +3,8 @@
 import { execFileSync } from "node:child_process";
 import { inRound } from "../turns.ts";
 import type { Case } from "./cases.ts";
+import type { Turn } from "./report.ts";
 import type { Contender, System } from "./systems.ts";
-
-export interface Turn {
-  /** The case's figure. */
-  readonly value: number;
-  /** The records or transactions. */
-  readonly count: number;
-  /** Of all nodes. */
-  readonly cpuMs: number;
-}
 
 export async function takeTurn(system: System, each: Case, ms: number): Promise<Turn> {
   const before = system.cpuMs();

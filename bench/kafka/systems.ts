@@ -47,7 +47,12 @@ export class JavaClient implements Disposable {
 
   constructor() {
     const program = path.join(REPOSITORY, "bench/kafka/Load.java");
-    const flags = ["-Xms1g", "-XX:+UseParallelGC", "--enable-native-access=ALL-UNNAMED", ...kafkaClasses()];
+    const flags = [
+      "-Xms1g",
+      "-XX:+UseParallelGC",
+      "--enable-native-access=ALL-UNNAMED",
+      ...kafkaClasses(),
+    ];
     const java = spawn("java", [...flags, program], { stdio: ["pipe", "pipe", "inherit"] });
     // `ask` reports that the client has ended.
     java.stdin.on("error", () => {});

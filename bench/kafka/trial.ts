@@ -6,8 +6,8 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Brokers, forAll, untilListening } from "./brokers.ts";
 import { type Case, COLD_CASES, findTopics } from "./cases.ts";
-import type { Report } from "./report.ts";
-import { attempt, orderTurns, progress, type Turn, takeTurn } from "./rounds.ts";
+import type { Report, Turn } from "./report.ts";
+import { attempt, orderTurns, progress, takeTurn } from "./rounds.ts";
 import { type Contender, createBrokers, type JavaClient, type Setup, System } from "./systems.ts";
 
 export interface Sizes {
@@ -158,10 +158,13 @@ export class Trial {
       progress(`new nodes, round ${round + 1} of ${this.#sizes.starts}`);
       for (const who of orderTurns(this.#contenders, round)) {
         if (round < 0 && who.build === undefined) continue;
-        const { startMs, taken } = await this.#loadNewNodes(who).finally(() => this.stop());
-        if (round < 0) continue;
-        if (who.kind !== "floor") startsMs.getOrInsert(who, []).push(startMs);
-        for (const [at, turn] of taken.entries()) turns[at]?.getOrInsert(who, []).push(turn);
+        await attempt(`cold, ${who.name}`, async () => {
+          const { startMs, taken } = await this.#loadNewNodes(who);
+          if (round < 0) return;
+          if (who.kind !== "floor") startsMs.getOrInsert(who, []).push(startMs);
+          for (const [at, turn] of taken.entries()) turns[at]?.getOrInsert(who, []).push(turn);
+        });
+        await this.stop();
       }
     }
     for (const [at, { what }] of COLD_CASES.entries())
