@@ -144,7 +144,7 @@ function findMedians(readings: readonly Map<string, Cost>[], name: string): Cost
 }
 
 const align = (title: string, cells: readonly string[], last: string): string =>
-  `${title.padEnd(36)}${cells.map((cell) => cell.padStart(9)).join("")}  ${last}\n`;
+  `${title.padEnd(32)}${cells.map((cell) => cell.padStart(10)).join("")}  ${last}\n`;
 
 const HEAD: string =
   "CPU and wall time are in µs for a record, or for a call (†). The slowest call is in ms.\n" +
