@@ -1,4 +1,4 @@
-// Which entries a node keeps in memory. Those that nobody will read are dropped early.
+// Which entries a node keeps in memory. Under a heavy load it drops them early.
 
 import { expect, test } from "vitest";
 import type { WallMs } from "../../../src/core/base/ids.ts";
@@ -8,22 +8,21 @@ import { runAlone } from "./lone-node.ts";
 
 const MIB = 2 ** 20;
 
-test("a node fills its cache only while clients read, and serves the rest from its files", () => {
-  const sizes = { cacheBytesMax: 8 * MIB, segmentBytesMax: 64 * MIB, batchBytesMax: MIB };
+test("a node keeps its cache small only under a heavy load, and serves the rest from its files", () => {
+  const sizes = { cacheBytesMax: 4 * MIB, segmentBytesMax: 64 * MIB, batchBytesMax: MIB };
   const node = runAlone({ options: sizes });
-  const read = (from: number) =>
-    node.read({ topic: DEFAULT_PLACE, from, bytesMax: 1, wait: false });
-  const cachedAfter = (count: number, afterEach: (offset: number) => unknown) => {
+  const cachedAfter = (count: number, pauseMs: number) => {
     for (let left = count; left > 0; left--) {
       const draft = draftOf([{ value: new Uint8Array(MIB / 4) }], 5 as WallMs);
       expect(node.ask({ kind: "append", draft, expectedEndOffset: null }).kind).toBe("appended");
-      afterEach(node.host.status().endOffset - 1);
+      node.wait(pauseMs);
     }
     return node.host.log().cachedBytes / MIB;
   };
-  expect(cachedAfter(20, () => undefined)).toBeLessThanOrEqual(2);
-  expect(read(0)).toMatchObject({ entries: [{ offset: 0, count: 1 }] });
-  expect(cachedAfter(40, read)).toBeGreaterThan(7);
-  node.wait(2000);
-  expect(cachedAfter(1, () => undefined)).toBeLessThanOrEqual(2);
+  expect(cachedAfter(20, 200)).toBeGreaterThan(3.5);
+  expect(cachedAfter(60, 40)).toBeLessThanOrEqual(2);
+  const read = node.read({ topic: DEFAULT_PLACE, from: 68, bytesMax: 1, wait: false });
+  expect(read).toMatchObject({ entries: [{ offset: 68, count: 1 }] });
+  node.wait(3000);
+  expect(cachedAfter(10, 200)).toBeGreaterThan(3.5);
 });

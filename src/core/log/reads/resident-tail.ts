@@ -14,6 +14,8 @@ import { bisect } from "./tables.ts";
 const SLACK_MIN = 1024;
 
 export class ResidentTail {
+  /** The cost of all entries that were ever appended. */
+  appendedBytes = 0;
   #entries: (Entry | null)[] = [];
   /** PERF: the cost of each entry, so that eviction does not have to read the entry. */
   #sizes: number[] = [];
@@ -54,6 +56,7 @@ export class ResidentTail {
     this.#sizes.push(bytes);
     this.#nextIndex = (entry.index + 1) as LogIndex;
     this.#bytes += bytes;
+    this.appendedBytes += bytes;
     if (entry.kind === "clock") this.#setsBack.push(entry.index);
   }
 
