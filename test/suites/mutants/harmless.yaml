@@ -115,7 +115,7 @@ raft/journal Journal.setHardState:
       mutants:
         - loss === undefined => false
 raft/journal Journal.persisted:
-  code: 511692084c
+  code: f21f7d3be0
   judgements:
     - kind: equivalent
       why: "A write ends at or after the durable index when it is taken, earlier writes end no later, and #lowerDurable lowers all of them together. So a confirmed write never ends before the durable index."
@@ -411,20 +411,6 @@ raft/outbox Outbox.forgetHeld:
       mutants:
         - this.#held.length > 0 => true
         - this.#held.length > 0 => this.#held.length >= 0
-raft/outbox Outbox.take:
-  code: 512167d4e7
-  judgements:
-    - kind: equivalent
-      why: An empty list is replaced by a new empty one, which costs only an allocation.
-      mutants:
-        - sends.length > 0 => sends.length >= 0
-        - sends.length > 0 => true
-        - verdicts.length > 0 => verdicts.length >= 0
-        - verdicts.length > 0 => true
-        - reads.length > 0 => reads.length >= 0
-        - reads.length > 0 => true
-        - transfers.length > 0 => true
-        - transfers.length > 0 => transfers.length >= 0
 raft/peer-logs PeerLogs.isWaitLimited:
   code: 7df44c15b7
   judgements:
@@ -447,7 +433,7 @@ raft/peer-logs PeerLogs.admit:
       mutants:
         - now < log.endCountsUntil => now <= log.endCountsUntil
 raft/quorum majorityValue:
-  code: cebc087759
+  code: dda4d6421f
   judgements:
     - kind: equivalent
       why: At place 0 the element before is undefined, and `undefined < value` ends the loop as well.
@@ -457,7 +443,7 @@ raft/quorum majorityValue:
     - kind: equivalent
       why: Equal numbers change places, which leaves the same sorted list.
       mutants:
-        - values[place - 1] < value => values[place - 1] <= value
+        - sorted[place - 1] < value => sorted[place - 1] <= value
 raft/quorum electionOutcome:
   code: eafb47fdab
   judgements:
