@@ -8,6 +8,14 @@ export interface LatestValue {
   readonly error?: Error;
   readonly partition: number;
   readonly offset: number;
+  isFrozen: boolean;
+}
+
+/** The value for the program. PERF: it is frozen only now, because most values are replaced or never read. */
+export function handOut(row: LatestValue): unknown {
+  if (!row.isFrozen) freezeDeeply(row.value);
+  row.isFrozen = true;
+  return row.value;
 }
 
 /** `row` is undefined if the key was deleted, and `previous` if it is new. */
@@ -39,8 +47,7 @@ export class Rows {
   }
 
   set(given: unknown, row: LatestValue): void {
-    freezeDeeply(given);
-    freezeDeeply(row.value);
+    if (isObject(given)) freezeDeeply(given);
     const key = isObject(given) ? this.#objects.getOrInsert(this.#identify(given), given) : given;
     const previous = this.changed === null ? undefined : this.#byKey.get(key);
     this.#byKey.set(key, row);

@@ -8,7 +8,7 @@ import type { LogRecord } from "../reads/reader.ts";
 import type { RecordCodecs } from "../record-codecs.ts";
 import { errorText } from "../workers/error-texts.ts";
 import type { PartitionRange } from "./read-progress.ts";
-import type { LatestValue, RowListener } from "./rows.ts";
+import { handOut, type LatestValue, type RowListener } from "./rows.ts";
 import { TableCopies, type TablePorts, type TableState } from "./table-copies.ts";
 
 /** The options of `client.table`. */
@@ -160,7 +160,11 @@ export class Table<Value, Key = string> implements ReadonlyMap<Key, Value> {
   }
 
   readonly #tell: RowListener = (key, row, previous) => {
-    const change = { key, value: row?.value, previous: previous?.value } as TableChange<Value, Key>;
+    const change = {
+      key,
+      value: row && handOut(row),
+      previous: previous && handOut(previous),
+    } as TableChange<Value, Key>;
     const failed = (error: unknown) =>
       this.#copies.emitWarning(
         "CAIRN_HANDLER_FAILED",
@@ -190,9 +194,9 @@ export async function loadTable<Value, Key>(
 }
 
 /** Throws if the value is invalid, because undefined would say that its key does not exist. */
-function readValue({ value, error }: LatestValue): unknown {
-  if (error !== undefined) throw error;
-  return value;
+function readValue(row: LatestValue): unknown {
+  if (row.error !== undefined) throw row.error;
+  return handOut(row);
 }
 
 /** REST names each record's place, and so gives no `count`. */

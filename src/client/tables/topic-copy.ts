@@ -231,9 +231,9 @@ export class TopicCopy {
     if (key === undefined) return;
     const { offset } = record;
     if (error !== undefined && !this.#ports.dropsInvalid)
-      this.rows.set(key, { value: undefined, partition, offset, error });
+      this.rows.set(key, { value: undefined, partition, offset, error, isFrozen: true });
     else if (value === undefined || value === null) this.rows.delete(key);
-    else this.rows.set(key, { value, partition, offset });
+    else this.rows.set(key, { value, partition, offset, isFrozen: false });
   }
 
   #now(): Moment {
