@@ -6,14 +6,14 @@ import { countRequests } from "../../../bench/counts/counts.ts";
 
 // biome-ignore format: a table
 const COUNTS = {
-  "Kafka append":                   { bytes:  62_000, promises: 10, turns: 2, ticks:  7, clockReads: 26 },
-  "Kafka read":                     { bytes:  85_000, promises: 37, turns: 2, ticks:  5, clockReads: 31 },
-  "gRPC append":                    { bytes:  42_000, promises:  0, turns: 2, ticks:  7, clockReads: 15 },
-  "gRPC read":                      { bytes: 171_000, promises: 58, turns: 3, ticks: 18, clockReads: 41 },
-  "REST append":                    { bytes:  92_000, promises: 41, turns: 3, ticks: 12, clockReads: 28 },
-  "REST read":                      { bytes:  96_000, promises: 55, turns: 3, ticks:  9, clockReads: 27 },
-  "gRPC append, leader of three":   { bytes:  84_000, promises: 24, turns: 4, ticks: 12, clockReads: 28 },
-  "gRPC append, follower of three": { bytes:  44_000, promises: 24, turns: 2, ticks:  5, clockReads: 14 },
+  "Kafka append":                   { bytes: 42_000, promises:  2, turns: 2, ticks: 5, clockReads: 18 },
+  "Kafka read":                     { bytes: 64_000, promises: 13, turns: 2, ticks: 3, clockReads: 24 },
+  "gRPC append":                    { bytes: 35_000, promises:  0, turns: 2, ticks: 6, clockReads: 10 },
+  "gRPC read":                      { bytes: 68_000, promises: 21, turns: 2, ticks: 9, clockReads: 18 },
+  "REST append":                    { bytes: 55_000, promises: 17, turns: 2, ticks: 9, clockReads: 14 },
+  "REST read":                      { bytes: 56_000, promises: 21, turns: 2, ticks: 7, clockReads: 14 },
+  "gRPC append, leader of three":   { bytes: 60_000, promises:  2, turns: 4, ticks: 9, clockReads: 21 },
+  "gRPC append, follower of three": { bytes: 32_000, promises:  2, turns: 2, ticks: 4, clockReads: 10 },
 };
 
 test("no request costs a quarter more than it did", { timeout: 600_000 }, async () => {
