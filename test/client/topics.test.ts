@@ -74,6 +74,27 @@ describe("an append to a topic", () => {
     expect(client.topic("orders")).toBe(orders);
   });
 
+  test.each([
+    ["in a call", 1, 1],
+    ["in a stream", 1, 12],
+    ["to several partitions", 3, 1],
+  ])(
+    "%s has an unknown outcome if the client is destroyed meanwhile",
+    async (_, partitions, before) => {
+      const { client, node, orders } = await begin(partitions);
+      for (let count = 0; count < before; count++) await orders.append(keyed("a"));
+      const offer = node.offer.bind(node);
+      let held = 0;
+      node.offer = (request) => (request.kind === "append" ? ++held > 0 : offer(request));
+      const sent = errorOf(orders.append(keyed(..."abcdefgh")));
+      await until(() => held === partitions);
+      const waiting = errorOf(orders.append(keyed("a")));
+      client.destroy();
+      expect(await sent).toMatchObject({ code: "closed", isOutcomeUnknown: true });
+      expect(await waiting).toMatchObject({ code: "closed", isOutcomeUnknown: false });
+    },
+  );
+
   test("to many partitions sends all batches in one call", async () => {
     const { node, orders } = await begin(300);
     const offer = node.offer.bind(node);

@@ -407,6 +407,8 @@ export class Producer {
         batch.isOutcomeUnknown = true;
         this.counts.unknownOutcomes++;
       }
+      // The client has closed the connection while the batch was on its way.
+      if (outcome.code === "closed" && batch.isSent) batch.isOutcomeUnknown = true;
       batch.isSent = false;
       if (await this.#canSendAnew(batch, outcome)) continue;
       if (outcome.code === "other-cluster") throw await this.#inOtherCluster(outcome);
