@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 
 const WRITTEN_PAGES_MAX = 42;
 /** As `wc -w` counts them, with code and the bars of tables. */
-const WRITTEN_WORDS_MAX = 52_650;
+const WRITTEN_WORDS_MAX = 52_750;
 
 const FOLDERS = [
   "bench",

@@ -77,6 +77,7 @@ test("a restart drops only a torn last write, and refuses any other damage", () 
     expect(() => RaftMember.restart({ id: "a" }, damaged, 0)).toThrow("damaged at byte");
   }
   expect(() => RaftMember.restart({ id: "b" }, file, 0)).toThrow("that of a, not of b");
+  expect(() => RaftMember.restart({ id: "a" }, [file] as never, 0)).toThrow("one Uint8Array");
   expect(() => RaftMember.restart({ id: "a" }, new Uint8Array(), 0)).toThrow("empty");
 });
 

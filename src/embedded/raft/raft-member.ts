@@ -89,6 +89,8 @@ export class RaftMember<Caller = unknown> {
     file: Uint8Array,
     nowMs: number,
   ): RaftMember<Caller> {
+    if (!ArrayBuffer.isView(file))
+      throw new TypeError("RaftMember.restart needs the whole file as one Uint8Array");
     const storage = new MemoryStorage([]);
     const writes = decodeWrites(file);
     const last = writes.at(-1);
