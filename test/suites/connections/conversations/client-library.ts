@@ -8,7 +8,7 @@ import { loneAgent } from "./client-port.ts";
 export async function clientLibrary(stage: Stage): Promise<Target> {
   const proxy = await stage.proxy();
   const address = `127.0.0.1:${proxy.port}`;
-  const agent = await loneAgent(stage, proxy.target, [`--peers=n1=${address}`]);
+  const agent = await loneAgent(stage, proxy.target, [], address);
   const { pems } = stage;
   const credentials =
     pems === null ? undefined : { ca: `${pems.ca}`, cert: `${pems.cert}`, key: `${pems.key}` };

@@ -20,13 +20,14 @@ export const BACKLOG_RECORDS = 80;
 export const USER = "ann";
 export const PASSWORD = "a long password";
 
-/** Starts an agent with the topics "backlog" and "live". `flags` may replace its own. */
+/** Starts an agent with the topics "backlog" and "live". Clients are told to reach it at `address`. */
 export async function loneAgent(
   stage: Stage,
   port: number,
   flags: readonly string[] = [],
+  address = `127.0.0.1:${port}`,
 ): Promise<Subject> {
-  const all = [`--peers=n1=127.0.0.1:${port}`, "--bootstrap-wait-ms=0", ...flags];
+  const all = [`--peers=n1=${address}`, "--bootstrap-wait-ms=0", ...flags];
   if (hasPassword(stage)) {
     const users = new Map([[USER, await credentialsOf(PASSWORD)]]);
     writeFileSync(path.join(stage.folder, "users"), formatUsers(users));
