@@ -46,7 +46,7 @@ function drawHistory(bed: Bed, keys: number) {
 function checking(keys: number, isFloor: boolean): Use["measure"] {
   return async (bed) => {
     const [{ checkLinearizable }, calls] = [await bed.load("sim"), drawHistory(bed, keys)];
-    // The floor sorts the calls, as any search must, and then is told their right order.
+    // The floor sorts the calls, as any search must, and then uses their known order.
     const replay = (): void => {
       calls.toSorted((a, b) => a.start - b.start);
       const values = new Map<unknown, string>();

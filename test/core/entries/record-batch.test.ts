@@ -117,7 +117,7 @@ describe("a record batch", () => {
   });
 });
 
-test("a visit of the times gives each record's own, and ends when it is told to", () => {
+test("a visitor gets the time of each record, and can end the visit early", () => {
   const [value, key] = [Uint8Array.of(1), Uint8Array.of(8, 8)];
   const body = encodeBatch([
     { value, key, headers: [{ name: "a", value }] },

@@ -20,7 +20,7 @@ export const BACKLOG_RECORDS = 80;
 export const USER = "ann";
 export const PASSWORD = "a long password";
 
-/** Starts an agent with the topics "backlog" and "live". Clients are told to reach it at `address`. */
+/** Starts an agent with the topics "backlog" and "live". It advertises `address` to its clients. */
 export async function loneAgent(
   stage: Stage,
   port: number,
