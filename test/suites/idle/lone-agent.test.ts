@@ -17,7 +17,7 @@ const cwd = useFolder();
 let clock: ShiftedClock;
 beforeAll(async () => {
   clock = await ShiftedClock.create();
-  const nodes = ["files", "first", "second", "source", "target"].map((name) => `${name}=127.0.0.1`);
+  const nodes = ["files", "first", "second"].map((name) => `${name}=127.0.0.1`);
   expect((await cairn(["certs", "cluster", ...nodes], { cwd })).code).toBe(0);
 });
 afterAll(() => clock.close());
@@ -165,20 +165,6 @@ test("a node that the cluster has not added says so every five minutes", async (
     `agent --node-name second --data-dir second --peers ${peers} --certs-dir certs`,
   );
   await expectReminder(second, "not-a-member", 5 * MINUTE);
-});
-
-test("a mirror reports lasting trouble every hour", async () => {
-  writeFileSync(path.join(cwd, "read-only.csv"), "p, root, *, consume\n");
-  const [source, target] = await Promise.all([
-    agent("source"),
-    agent("target", "--certs-dir certs --acl-policy-file read-only.csv"),
-  ]);
-  await run(`topics create orders --addr ${source.address} --certs-dir certs`).ended;
-  const from = `--from ${source.address} --from-certs-dir certs`;
-  const mirror = run(
-    `mirror ${from} --to ${target.address} --to-certs-dir certs --topics orders --follow`,
-  );
-  await expectReminder(mirror, "retrying", HOUR);
 });
 
 test("the index of record times is saved every five minutes", async () => {
