@@ -15,22 +15,22 @@ export interface ClientTask {
 }
 
 /** A piece of the program's code that a task waits for: a handler, a loop's body, a transaction's function. */
-interface Step {
+export interface TaskStep {
   readonly task: ClientTask;
   /** A timer that the code has set keeps the context, but no longer holds up the task. */
   readonly run: { readonly isOver: boolean };
 }
 
-const context = new AsyncLocalStorage<readonly Step[]>();
+const context = new AsyncLocalStorage<readonly TaskStep[]>();
 
-const findSteps = (): Step[] => context.getStore()?.filter(({ run }) => !run.isOver) ?? [];
+const findSteps = (): TaskStep[] => context.getStore()?.filter(({ run }) => !run.isOver) ?? [];
 
-export function runStep<Result>(step: Step, code: () => Result): Result {
+export function runStep<Result>(step: TaskStep, code: () => Result): Result {
   return context.run([...findSteps(), step], code);
 }
 
 /** As `runStep`, for the rest of the caller's own function. */
-export function enterStep(step: Step): void {
+export function enterStep(step: TaskStep): void {
   context.enterWith([...findSteps(), step]);
 }
 

@@ -1,12 +1,29 @@
 // Makes a `consume` loop a task of its client, so that `close` lets it finish its batch and leave its group.
 
 import { abortWith } from "../abort-signals.ts";
-import { type ClientTask, enterStep, type OpenTasks } from "../open-tasks.ts";
+import { type ClientTask, enterStep, type OpenTasks, type TaskStep } from "../open-tasks.ts";
 
 /** The member of the group that a loop is. */
 export interface LoopMember {
   readonly left: Promise<void>;
   leave(): Promise<void>;
+}
+
+/** Enters a step when its value is read. PERF: a class, so that the getter is shared; see lost-signal.ts. */
+class MarkingResult<Batch> implements IteratorYieldResult<Batch> {
+  readonly done = false;
+  readonly #batch: Batch;
+  readonly #step: TaskStep;
+
+  constructor(batch: Batch, step: TaskStep) {
+    this.#batch = batch;
+    this.#step = step;
+  }
+
+  get value(): Batch {
+    enterStep(this.#step);
+    return this.#batch;
+  }
 }
 
 export class ClosableLoop implements ClientTask {
@@ -51,12 +68,7 @@ export class ClosableLoop implements ClientTask {
       const result = await next();
       if (result.done === true) return result;
       body = { isOver: false };
-      const step = { task: this, run: body };
-      const get = () => {
-        enterStep(step);
-        return result.value;
-      };
-      return Object.defineProperty({ ...result }, "value", { get });
+      return new MarkingResult(result.value, { task: this, run: body });
     };
     return batches;
   }
