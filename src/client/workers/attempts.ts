@@ -10,7 +10,7 @@ import type { OffsetCommit } from "../groups/claims.ts";
 import type { Decoders } from "../groups/group-consumer.ts";
 import { withLost } from "../groups/lost-signal.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
-import { type ClientTask, runStep } from "../open-tasks.ts";
+import { type ClientTask, enterStep } from "../open-tasks.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { inRecordSpan } from "../record-traces.ts";
 import type { CallLock } from "./call-lock.ts";
@@ -99,14 +99,9 @@ export class Attempts {
   readonly #scope = new AsyncResource("CairnWorker");
   /** By the partition's id and the offset. They outlast the loss of the partition. */
   readonly #retryCounts = new Map<number, Map<number, RetryCounts>>();
-  readonly #calls = new Set<HandlerCall>();
 
   constructor(parts: AttemptParts) {
     this.#parts = parts;
-  }
-
-  abandonCalls(): void {
-    for (const call of this.#calls) call.interrupt("the timeout of close");
   }
 
   /** Another process may have finished records that failed here. */
@@ -134,9 +129,7 @@ export class Attempts {
       if (!hasLock && !(await this.#awaitLock(attempt, isAlone))) return "left";
       const calledAt = isSearching ? clock.now() : 0;
       runner.calls.add(attempt.call);
-      this.#calls.add(attempt.call);
       const failure = await attempt.call.run(() => this.#handleInScope(attempt));
-      this.#calls.delete(attempt.call);
       if (isSearching) crashes.callEnded(clock.now() - calledAt);
       if (attempt.call.overrun !== null) crashes.callAbandoned(attempt.call.overrun);
       if (isAlone) await this.#unmark(attempt);
@@ -242,8 +235,10 @@ export class Attempts {
 
   /** Each call gets a copy of the worker's context, so `enterWith` reaches no other call. */
   #handleInScope(attempt: Attempt): unknown {
-    const step = { task: this.#parts.task, run: attempt.call };
-    return this.#scope.runInAsyncScope(() => runStep(step, () => this.#handle(attempt)));
+    return this.#scope.runInAsyncScope(() => {
+      enterStep({ task: this.#parts.task, run: attempt.call });
+      return this.#handle(attempt);
+    });
   }
 
   #handle({ original: { topic, record }, delivery, call }: Attempt): unknown {

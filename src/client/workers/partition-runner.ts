@@ -21,7 +21,7 @@ export interface PartitionRunnerPorts extends WatchPorts {
   readonly status: Pick<WorkerStatus, "state">;
   readonly stop: AbortSignal;
   /** What all runners of the worker hold. */
-  readonly held: { bytes: number; batches: number };
+  readonly held: { bytes: number; readonly runners: Set<PartitionRunner> };
   hasFailed(): boolean;
   fail(error: unknown): void;
   /** The runner may have a job to run, or has returned its batch. */
@@ -120,7 +120,7 @@ export class PartitionRunner {
 
   begin({ records, ...batch }: LentBatch<LogRecord>): void {
     this.#batch = batch;
-    this.#ports.held.batches++;
+    this.#ports.held.runners.add(this);
     void this.#admit(records);
   }
 
@@ -280,7 +280,7 @@ export class PartitionRunner {
     assert(this.#window.size === 0 || this.ending.aborted, "a runner that goes on skips no record");
     this.#batch = null;
     this.#count(-this.#bytes);
-    this.#ports.held.batches--;
+    this.#ports.held.runners.delete(this);
     this.#cancelHandover?.();
     if (this.ending.aborted) this.#endWatch();
     batch.release();
