@@ -237,7 +237,7 @@ async function measure(name: string, bench: Listed, options: Options): Promise<S
     against === undefined || name !== "cluster"
       ? await (await bench.load())(size, only, options)
       : await (await import("./cluster.ts")).runAgainst(against, size, only, rounds);
-  const run = describeRun(name, ROOT);
+  const run = describeRun("bench", name, ROOT);
   const rows = measured.map((row) => ({ ...row, run }));
   const file = path.join(SAVED_RUNS, `${name}-${Date.now()}.jsonl`);
   mkdirSync(SAVED_RUNS, { recursive: true });

@@ -39,21 +39,21 @@ const PATH_FLAGS: Readonly<Record<string, string>> = {
 };
 
 /** The command that repeats a run, without the paths of this machine. */
-export function describeCommand(args: readonly string[]): string {
+export function describeCommand(script: string, args: readonly string[]): string {
   const words = args
     .flatMap((word) => /^(--[\w-]+)=(.*)$/s.exec(word)?.slice(1) ?? word)
     .filter((word) => word !== "--write" && word !== "--json");
   const shown = words.map((word, at) => PATH_FLAGS[words[at - 1] ?? ""] ?? word);
-  return ["npm run bench --", ...shown].join(" ");
+  return [`npm run ${script} --`, ...shown].join(" ");
 }
 
-/** The facts of a run of this process. */
-export function describeRun(name: string, root: string): SavedRow["run"] {
+/** The facts of a run of this process, which `npm run SCRIPT` has started. */
+export function describeRun(script: string, name: string, root: string): SavedRow["run"] {
   const text = existsSync("/etc/os-release") ? readFileSync("/etc/os-release", "utf8") : "";
   const system = /^PRETTY_NAME="?([^"\n]+)/m.exec(text)?.[1] ?? type();
   return {
     name,
-    command: describeCommand(process.argv.slice(2)),
+    command: describeCommand(script, process.argv.slice(2)),
     machine: `${availableParallelism()} cores of ${cpus()[0]?.model.trim()}, ${system}`,
     versions: [`Cairn ${readVersion(root)}`, `Node.js ${process.versions.node}`],
   };
@@ -138,7 +138,7 @@ export function formatRows(rows: readonly Row[]): string {
   return [...(listed.length > 0 ? [list(listed)] : []), ...texts].join("\n\n");
 }
 
-function formatColumns(rows: readonly Row[]): string {
+export function formatColumns(rows: readonly Row[]): string {
   const columns = [...new Set(rows.map((row) => row.column ?? ""))];
   const lines = [...Map.groupBy(rows, (row) => row.case)].map(([what, cells]) => [
     what,

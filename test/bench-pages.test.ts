@@ -53,5 +53,7 @@ test("a block that no page has is reported", () => {
 
 test("the command names no path of the machine", () => {
   const args = ["kafka", "--against", "/home/me/old", "--write", "--plot=/tmp/a=b", "--only", "x"];
-  expect(describeCommand(args)).toBe("npm run bench -- kafka --against DIR --plot FILE --only x");
+  expect(describeCommand("bench", args)).toBe(
+    "npm run bench -- kafka --against DIR --plot FILE --only x",
+  );
 });

@@ -7,6 +7,7 @@ import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { Command, InvalidArgumentError, Option } from "commander";
+import { describeRun } from "../../../bench/pages.ts";
 import {
   BadArgument,
   parseCount,
@@ -55,7 +56,8 @@ const command = new Command("npm run chaos --")
       .default("none"),
   )
   .option("--debug <PATTERN>", "trace these clients in clients.log, such as pipeline|rack")
-  .option("--keep", "keep the data and the logs of a run that passes");
+  .option("--keep", "keep the data and the logs of a run that passes")
+  .option("--write", "replace the table of pauses in the manual, if the run passes");
 
 function checkOptions(options: Options): void {
   try {
@@ -90,7 +92,9 @@ async function prepare(options: Options): Promise<Setup> {
   if (mutant !== undefined) await plant(mutant, copy);
   const released =
     release === null ? null : await copyBuild(release, path.join(folder, "released"), roundMs);
-  return { ...options, folder, current, released, python, outerNamespaces: currentNamespaces() };
+  const run = describeRun("chaos", "chaos", repositoryRoot());
+  const outerNamespaces = currentNamespaces();
+  return { ...options, folder, current, released, python, run, outerNamespaces };
 }
 
 async function runInNamespaces(setup: Setup): Promise<number> {

@@ -1,5 +1,7 @@
 // What the command line has chosen, and what it has prepared for the run.
 
+import type { SavedRow } from "../../../bench/pages.ts";
+
 export interface Options {
   readonly seed: number;
   readonly minutes: number;
@@ -17,6 +19,7 @@ export interface Options {
   readonly recovery: "none" | "rebootstrap";
   readonly debug?: string;
   readonly keep?: true;
+  readonly write?: true;
 }
 
 export interface Build {
@@ -38,6 +41,8 @@ export interface Setup extends Options {
   readonly current: Build;
   readonly released: Build | null;
   readonly python: Python;
+  /** The command, the machine and the versions, for the manual. */
+  readonly run: SavedRow["run"];
   /** The namespaces in which the command was started. No fault may reach them. */
   readonly outerNamespaces: readonly string[];
 }

@@ -2,10 +2,13 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
+import { formatColumns, writePages } from "../../../bench/pages.ts";
+import { inBlock } from "../../../bench/row.ts";
+import { repositoryRoot } from "../mutants/mutant.ts";
 import { checkRun, type History, lastOfEachKey } from "./check/checker.ts";
 import { blindSpots } from "./check/control.ts";
 import { isAcknowledged, isVisible } from "./check/ledger.ts";
-import { tableOfPauses } from "./check/pauses.ts";
+import { listLongestPauses } from "./check/pauses.ts";
 import { nameOf, placesOf } from "./check/topics.ts";
 import { recordsIn, type View } from "./check/view.ts";
 import { FOLLOWER_READS } from "./clients/readers.ts";
@@ -55,7 +58,8 @@ export function report(world: World, course: Course, failure: string | null): nu
   say(`events: ${listOf(tally(events.map(({ msg }) => msg)))}`);
   say(`counts: ${listOf(findings.counts)}`);
   say(`a member used up to ${world.usage}`);
-  console.log(`\nThe longest pauses, in seconds:\n\n${tableOfPauses(ROWS, course.faults)}\n`);
+  const pauses = inBlock("pauses", listLongestPauses(ROWS, course.faults));
+  console.log(`\nThe longest pauses, in seconds:\n\n${formatColumns(pauses)}\n`);
   const facts = factsOf(world, course, events);
   if (findings.isWrong) {
     console.log(`WRONG (${listOf(findings.violations)}): ${facts}; see ${setup.folder}`);
@@ -64,6 +68,10 @@ export function report(world: World, course: Course, failure: string | null): nu
   if (doubts.length > 0) {
     console.log(`UNPROVEN (${doubts.join("; ")}): ${facts}; see ${setup.folder}`);
     return EXIT.unproven;
+  }
+  if (setup.write) {
+    const rows = pauses.map((cell) => ({ ...cell, run: setup.run }));
+    say(`wrote ${writePages(repositoryRoot(), rows).written.join(", ")}`);
   }
   console.log(`OK: ${facts}`);
   return EXIT.ok;

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { Pauses, tableOfPauses } from "./pauses.ts";
+import { formatColumns } from "../../../../bench/pages.ts";
+import { listLongestPauses, Pauses } from "./pauses.ts";
 
 test("a pause ends with work that was begun after the healing, in the slowest part", () => {
   const pauses = new Pauses();
@@ -19,8 +20,8 @@ test("the table has the longest pause of each row and column", () => {
   pauses.beat("group", "", 0, 3000);
   pauses.beat("reader", "", 0, 2000);
   const faults = [0, 1000].map((beganMs) => ({ row: "kill", pauses: pauses.measure(beganMs, 0) }));
-  expect(tableOfPauses(["cut", "kill"], faults).split("\n")).toEqual([
-    "| fault | times | probe | producers | consumers | pipeline |",
+  expect(formatColumns(listLongestPauses(["cut", "kill"], faults)).split("\n")).toEqual([
+    "| case | times | probe | producers | consumers | pipeline |",
     "|---|---|---|---|---|---|",
     "| kill | 2 | 1 | 0 | 3 | 0 |",
   ]);

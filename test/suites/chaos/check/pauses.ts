@@ -1,6 +1,7 @@
 // Measures how long each workload stands still during a fault.
 
-import { secondsOf } from "../time.ts";
+import { type Row, row } from "../../../../bench/row.ts";
+import { SECOND } from "../time.ts";
 
 /** The workloads in each column of the table of pauses. */
 const COLUMNS = {
@@ -82,21 +83,20 @@ export interface Measured {
   readonly pauses: ReadonlyMap<Workload, Pause>;
 }
 
-/** The longest pauses in seconds, as Markdown. It leaves out the rows without a fault. */
-export function tableOfPauses(rows: readonly string[], faults: readonly Measured[]): string {
-  const lines = [["fault", "times", ...Object.keys(COLUMNS)]];
-  for (const row of rows) {
-    const same = faults.filter((fault) => fault.row === row);
+/** The cells of the table of the longest pauses, in seconds. It leaves out the rows without a fault. */
+export function listLongestPauses(rows: readonly string[], faults: readonly Measured[]): Row[] {
+  return rows.flatMap((name) => {
+    const same = faults.filter((fault) => fault.row === name);
+    if (same.length === 0) return [];
+    const cell = (column: string, value: number): Row => ({
+      ...row("chaos", name, value, ""),
+      column,
+    });
     const longestOf = (workload: Workload) =>
       same.map(({ pauses }) => pauses.get(workload)?.longestMs ?? 0);
-    const cells = Object.values(COLUMNS).map((workloads: readonly Workload[]) =>
-      secondsOf(Math.max(...workloads.flatMap(longestOf))),
+    const cells = Object.entries<readonly Workload[]>(COLUMNS).map(([column, workloads]) =>
+      cell(column, Math.round(Math.max(...workloads.flatMap(longestOf)) / SECOND)),
     );
-    if (same.length > 0) lines.push([row, String(same.length), ...cells]);
-  }
-  const rule = `|${"---|".repeat(lines[0]?.length ?? 0)}`;
-  return lines
-    .map((cells) => `| ${cells.join(" | ")} |`)
-    .toSpliced(1, 0, rule)
-    .join("\n");
+    return [cell("times", same.length), ...cells];
+  });
 }
