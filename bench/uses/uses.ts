@@ -70,8 +70,9 @@ export async function runUsesBench(
     }
   }
   const otherName = builds[1] === undefined ? "" : readVersion(builds[1]);
-  const rows = lines.flatMap((line) => toCells(line, line.bytes === sizes[0], otherName));
-  return only === null ? inBlock("all", rows) : rows;
+  const rows = lines.flatMap((line) => toCells(line, line.bytes === sizes[0]));
+  const compared = lines.flatMap((line) => toRatioCell(line, `times ${otherName}`, line.other));
+  return [...(only === null ? inBlock("all", rows) : rows), ...compared];
 }
 
 /** Returns each suite with the names of its chosen uses. */
@@ -163,23 +164,21 @@ function formatLine({ name, bytes, cost, floor, other }: Line): string {
 }
 
 /** Returns the use's cells in the manual's table. A further size of records adds only its ratio. */
-function toCells(
-  { name, bytes, cost, floor, other }: Line,
-  isFirst: boolean,
-  otherName: string,
-): Row[] {
-  const what = `\`${formatName(name)}\` (${getUse(name).floor ?? "a floor"})`;
-  const cell = (column: string, value: number): Row => ({
-    ...row("uses", what, Number(value.toPrecision(2)), ""),
-    column,
-  });
-  const divide = (column: string, by: Cost | null): Row[] =>
-    by === null ? [] : [cell(column, sumCpu(cost) / sumCpu(by))];
-  if (!isFirst) return divide(`times the floor, ${bytes} bytes`, floor);
+function toCells(line: Line, isFirst: boolean): Row[] {
+  const { bytes, cost, floor } = line;
+  if (!isFirst) return toRatioCell(line, `times the floor, ${bytes} bytes`, floor);
   return [
-    cell("CPU, µs", sumCpu(cost)),
-    cell("wall time, µs", cost.wall),
-    ...divide("CPU, times the floor", floor),
-    ...divide(`times ${otherName}`, other),
+    toCell(line, "CPU, µs", sumCpu(cost)),
+    toCell(line, "wall time, µs", cost.wall),
+    ...toRatioCell(line, "CPU, times the floor", floor),
   ];
+}
+
+function toRatioCell(line: Line, column: string, by: Cost | null): Row[] {
+  return by === null ? [] : [toCell(line, column, sumCpu(line.cost) / sumCpu(by))];
+}
+
+function toCell({ name }: Line, column: string, value: number): Row {
+  const what = `\`${formatName(name)}\` (${getUse(name).floor ?? "a floor"})`;
+  return { ...row("uses", what, Number(value.toPrecision(2)), ""), column };
 }
