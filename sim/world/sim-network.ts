@@ -46,6 +46,8 @@ const PLAIN_FRAMES: FrameForms = { kindOf: () => "any", identityOf: (name) => na
 interface Packet {
   readonly frame: FrozenBytes;
   readonly message: unknown;
+  /** The network has made it, so it takes no room in the sender's buffer. */
+  readonly isCopy?: true;
 }
 
 /** One end of a link. Frames that are sent here arrive at `other`. */
@@ -420,7 +422,7 @@ export class SimEndpoint implements Network {
     const arrival = this.#carry(end, to, delivered, path.drawDelay(), notBefore);
     if (!overtakes) end.lastArrival = arrival;
     const copyDelay = path.drawCopyDelay();
-    if (copyDelay !== null) this.#carry(end, to, packet, copyDelay);
+    if (copyDelay !== null) this.#carry(end, to, { ...packet, isCopy: true }, copyDelay);
   }
 
   /** The only place where rules decide about frames. */
@@ -455,9 +457,10 @@ export class SimEndpoint implements Network {
   ): number {
     const { timeline } = this.#network;
     const arrival = Math.max(timeline.now + delay, end.earliestArrival, notBefore);
-    end.inFlight++;
+    const room = packet.isCopy ? 0 : 1;
+    end.inFlight += room;
     const arrive = () => {
-      end.inFlight--;
+      end.inFlight -= room;
       if (transit?.isEvicted === true) return;
       if (transit !== null) end.transit.splice(end.transit.indexOf(transit), 1);
       if (to.isOpen) to.owner.#take(to, packet);

@@ -139,6 +139,18 @@ describe("a network with faults", () => {
     expect(bench.send("4")).toBe(true);
   });
 
+  test("has room for frames while late copies are under way", () => {
+    const bench = new Bench({ linkFramesMax: 2, duplicatePerMille: 1000, replayPerMille: 1000 });
+    bench.dial().send("hello");
+    bench.settle();
+    for (const text of numbers(5)) {
+      expect(bench.send(text)).toBe(true);
+      bench.timeline.advanceTo(bench.timeline.now + 50_000);
+    }
+    bench.settle();
+    expect(bench.ears.b.frames).toHaveLength(10);
+  });
+
   test("offers a frame again, in order, to a node that had no room", () => {
     const bench = new Bench();
     bench.dial().send("hello");
