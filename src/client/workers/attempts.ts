@@ -331,7 +331,8 @@ export class Attempts {
     const mayTakeTurn =
       (isSpent || counts.allFailures > policy.retries) &&
       (hasDelay || (deadLetters !== null && !awaitsDependency));
-    if (stays && !(mayTakeTurn && outages.takeTurn()))
+    const source = original.delays > 0 ? "retries" : "topic";
+    if (stays && !(mayTakeTurn && outages.takeTurn(source)))
       return { later: isSpent ? hold(attempt) : this.#backOff(attempt) };
     if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
     return this.#postpone(retries, attempt, error, false);

@@ -6,7 +6,8 @@
 // - few different records have failed since the last success; or
 // - nothing has succeeded for `outagePatienceMs`; or
 // - it has the *turn*: while nothing succeeds, one record is set aside after each pause, which doubles.
-//   That gets past a short run of bad records, and costs few letters in a real outage.
+//   That gets past a short run of bad records, and costs few letters in a real outage. Records of retry
+//   topics have turns of their own, or those that were just set aside would use up the next ones.
 //
 // Otherwise it is *held*, and tried again. If that fails too, and no slower call is still running, the
 // worker is in an outage, and gate.ts lets one call begin at a time. A success proves only that the handler
@@ -67,8 +68,15 @@ interface Streak {
 /** A period in which records were held and none succeeded. */
 interface Wait {
   readonly sinceMs: number;
-  turnAtMs: number;
-  turnPauseMs: number;
+  readonly turns: Readonly<Record<RecordSource, TurnSchedule>>;
+}
+
+/** Whether a record was read from its own topic, or from a retry topic. */
+type RecordSource = "topic" | "retries";
+
+interface TurnSchedule {
+  atMs: number;
+  pauseMs: number;
 }
 
 export class OutageWatch {
@@ -146,9 +154,10 @@ export class OutageWatch {
     }
     if (this.#outage === null) return;
     const pauseMs = Math.max(PROBE_PAUSE_MS_MIN, (nowMs - this.#outage.sinceMs) / 4);
-    const turnMs = (this.#wait?.turnAtMs ?? 0) - nowMs;
-    this.#outage.probeAtMs =
-      nowMs + Math.min(pauseMs, PROBE_PAUSE_MS_MAX, turnMs > 0 ? Math.ceil(turnMs) : Infinity);
+    const turnsInMs = Object.values(this.#wait?.turns ?? {})
+      .map(({ atMs }) => Math.ceil(atMs - nowMs))
+      .filter((ms) => ms > 0);
+    this.#outage.probeAtMs = nowMs + Math.min(pauseMs, PROBE_PAUSE_MS_MAX, ...turnsInMs);
     if (this.#isPatienceOver()) this.endOutage();
   }
 
@@ -197,11 +206,11 @@ export class OutageWatch {
   }
 
   /** Whether a record may be set aside although nothing succeeds. The next probe then follows at once. */
-  takeTurn(): boolean {
-    const [wait, nowMs] = [this.#wait, this.#clock.now()];
-    if (wait === null || nowMs < wait.turnAtMs) return false;
-    wait.turnPauseMs *= 2;
-    wait.turnAtMs = nowMs + wait.turnPauseMs;
+  takeTurn(source: RecordSource): boolean {
+    const [turn, nowMs] = [this.#wait?.turns[source], this.#clock.now()];
+    if (turn === undefined || nowMs < turn.atMs) return false;
+    turn.pauseMs *= 2;
+    turn.atMs = nowMs + turn.pauseMs;
     if (this.#outage !== null) this.#outage.probeAtMs = nowMs;
     return true;
   }
@@ -243,5 +252,6 @@ export class OutageWatch {
 }
 
 function beginWait(sinceMs: number): Wait {
-  return { sinceMs, turnAtMs: sinceMs + TURN_PAUSE_MS, turnPauseMs: TURN_PAUSE_MS };
+  const first = { atMs: sinceMs + TURN_PAUSE_MS, pauseMs: TURN_PAUSE_MS };
+  return { sinceMs, turns: { topic: first, retries: { ...first } } };
 }

@@ -293,22 +293,26 @@ test(
   }),
 );
 
-test.each<[string, number, WorkOptions]>([
+test.each<[string, number, WorkOptions, object?]>([
   ["one partition", 1, {}],
   ["no retries", 1, { retries: 0 }],
   ["three partitions", 3, {}],
   ["fifteen partitions", 15, { concurrency: 4 }],
-])("fifteen bad records hold good ones up for less than a minute: %s", (_, partitions, options) =>
-  alone(async (client) => {
-    await client.createTopic("jobs", { partitions });
-    for (const partition of numbers(partitions)) {
-      await append(client, "bad", 15 / partitions, partition);
-      await append(client, "good", 2, partition);
-    }
-    const service = new Service(client, options);
-    await sleep(55_000);
-    expect(service.worker.counts).toMatchObject({ done: 2 * partitions, dead: 15 });
-  })(),
+  ["a short delayed retry", 1, { retries: 1, backoffMs: 10, retryDelaysMs: [300] }],
+  ["two delayed retries", 3, { retries: 0, retryDelaysMs: [1000, 3000] }, { delayed: 30 }],
+])(
+  "fifteen bad records hold good ones up for less than a minute: %s",
+  (_, partitions, options, aside = { dead: 15 }) =>
+    alone(async (client) => {
+      await client.createTopic("jobs", { partitions });
+      for (const partition of numbers(partitions)) {
+        await append(client, "bad", 15 / partitions, partition);
+        await append(client, "good", 2, partition);
+      }
+      const service = new Service(client, options);
+      await sleep(55_000);
+      expect(service.worker.counts).toMatchObject({ done: 2 * partitions, ...aside });
+    })(),
 );
 
 test(
@@ -319,6 +323,19 @@ test(
     await service.lose(59 * MINUTE_MS);
     await service.finish(100);
     expect(service.aside).toBe(21);
+  }),
+);
+
+test(
+  "with a retry topic, such an hour sets no more records aside",
+  alone(async (client) => {
+    await fill(client, 1, 100);
+    const service = new Service(client, { retryDelaysMs: [1000] });
+    await service.lose(59 * MINUTE_MS);
+    await service.finish(100);
+    const { dead, delayed } = service.worker.counts;
+    expect(delayed).toBe(21);
+    expect(dead).toBeLessThanOrEqual(21);
   }),
 );
 
