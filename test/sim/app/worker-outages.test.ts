@@ -92,7 +92,9 @@ test.each<[string, number, WorkOptions]>([
     );
     await service.finish(3000);
     expect(service.worker.counts.dead).toBeLessThanOrEqual(asideWithin(10 * MINUTE_MS));
-    expect(service.worker.counts.delayed).toBeLessThanOrEqual(10 + asideWithin(10 * MINUTE_MS));
+    // A record counts once for each retry topic that it passes.
+    const moves = (options.retryDelaysMs?.length ?? 0) * asideWithin(10 * MINUTE_MS);
+    expect(service.worker.counts.delayed).toBeLessThanOrEqual(moves);
     expect(service.states).toEqual(["outage", "running"]);
   })(),
 );
