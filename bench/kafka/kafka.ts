@@ -11,7 +11,7 @@ import type { Row, Size } from "../row.ts";
 import { buildsOf, countRounds, nameBuild, type TurnFlags } from "../turns.ts";
 import { readKafkaVersion } from "./brokers.ts";
 import { WARM_CASES } from "./cases.ts";
-import { Report } from "./report.ts";
+import { pickHeadlines, Report } from "./report.ts";
 import { attempt, progress } from "./rounds.ts";
 import { type Contender, JavaClient } from "./systems.ts";
 import { type Sizes, Trial } from "./trial.ts";
@@ -75,6 +75,7 @@ export async function runKafkaBench(
     rows.push(...report.rows);
   }
   const isWhole = cases.length === 0 && flags.alone !== true;
+  if (isWhole && setups.length === 0) rows.push(...pickHeadlines(rows));
   return rows.map(({ block, ...rest }) =>
     isWhole && block !== undefined ? { ...rest, block, peers } : rest,
   );

@@ -1,4 +1,4 @@
-// Turns the readings beside Kafka into the cells of two tables: the figures, and the CPU time.
+// Turns the readings beside Kafka into the cells of tables: the figures, the CPU time, and the README's.
 
 import { type Row, row } from "../row.ts";
 import type { Contender } from "./systems.ts";
@@ -70,6 +70,24 @@ export class Report {
       addCell(`${kinds[0] === "cairn" ? "" : `${above.name} `}÷ ${below.name}`, ratios, kinds);
     }
   }
+}
+
+const HEADLINE_CASES = [
+  "append, 1 in flight",
+  "append, 256 in flight",
+  "append, 4,096 in flight",
+  "read",
+];
+const HEADLINE_SETUPS: Readonly<Record<string, string>> = { one: "one node", three: "three nodes" };
+
+/** Returns the README's few ratios. */
+export function pickHeadlines(rows: readonly Row[]): Row[] {
+  return rows.flatMap(({ block = "", column = "", value, case: what }) => {
+    const setup = HEADLINE_SETUPS[block];
+    if (setup === undefined || !column.startsWith("÷") || !HEADLINE_CASES.includes(what)) return [];
+    const cell = row("kafka headlines", what, Number(value.toPrecision(2)), "");
+    return { ...cell, block: "headlines", column: `${setup} ${column}` };
+  });
 }
 
 function sum(turns: readonly Turn[], name: keyof Turn): number {
